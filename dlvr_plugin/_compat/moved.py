@@ -248,6 +248,8 @@ MODULES = {  # old module -> new module, or several space-separated modules if i
     'training.resumed_state': 'training.resume',
     'training.run_options': 'options.run_options',
     'training.schedules': 'training.resume',
+    'training.starting_point': 'evaluation.start.starting_point',
+    'training.step_errors': 'evaluation.start.step_errors',
     'training.step_features': 'basicsr_integration.patches.speedups',
     'training.stop_request': 'core.stop_request',
     'training.trial': 'training.dry_run',

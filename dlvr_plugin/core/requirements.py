@@ -10,6 +10,7 @@ _RENAMED = {'annotated_types': 'pydantic', 'cv2': 'opencv-python', 'PIL': 'pillo
 _SAME = 'av basicsr colorama filelock lmdb lpips matplotlib numpy psutil pydantic safetensors spandrel torch tqdm'
 PACKAGES = {**_RENAMED, **{name: name for name in (*_SAME.split(), 'torchvision')}}
 """The required packages, by the name under which they are imported."""
+MISSING_WANDB = 'logger.wandb.project is set, but wandb is not installed. Run pip install wandb, or set it to ~.'
 
 
 def explain_missing_package(error: BaseException | None) -> str:
@@ -17,6 +18,8 @@ def explain_missing_package(error: BaseException | None) -> str:
     for cause in with_causes(error):
         # The error of a worker process has only its text.
         match = re.search(r"No module named '(\w+)'", str(cause)) if isinstance(cause, ModuleNotFoundError) else None
+        if match and match[1] == 'wandb':
+            return MISSING_WANDB
         if match and (name := PACKAGES.get(match[1])):
             return f'This requires {name}, which is not installed. Run: pip install "{_requirements().get(name, name)}"'
     return ''

@@ -22,9 +22,11 @@ from dlvr_plugin.evaluation.compared_clips import ComparedClips, pair_clips
 from dlvr_plugin.evaluation.evaluation_file import GROUND_TRUTH, INPUT
 from dlvr_plugin.evaluation.evaluation_run import EvaluationRun
 from dlvr_plugin.evaluation.protocol import Protocol
-from dlvr_plugin.evaluation.validation import try_validation, validate
+from dlvr_plugin.evaluation.start.check import Pairs, check_start
+from dlvr_plugin.evaluation.validation import validate
 from dlvr_plugin.evaluation.validation_metrics import load_metrics
 from dlvr_plugin.options.error_context import Refuses, naming_sections
+from dlvr_plugin.options.set_names import name_apart
 from dlvr_plugin.options.validation_options import ValidationOptions
 from dlvr_plugin.video.reading import VideoReading
 
@@ -58,10 +60,10 @@ def test(opt: dict[str, Any], given: Refuses) -> None:
                         logger.info(_suggest_evaluation(opt, loader.dataset.opt, results))
 
 
-def prepare_test(opt: dict[str, Any], given: Refuses) -> tuple[Any, list[Any]]:
+def prepare_test(opt: dict[str, Any], given: Refuses, pairs: Pairs = 'known') -> tuple[Any, list[Any]]:
     """Build the model and data loaders for testing.
 
-    One frame from each dataset is restored and evaluated as a dry run, to catch configuration errors early.
+    This includes the start check. See ``check_start`` for ``pairs``.
 
     Raises:
         UserError: If the options or data cannot be used. The message names the option section.
@@ -75,11 +77,10 @@ def prepare_test(opt: dict[str, Any], given: Refuses) -> tuple[Any, list[Any]]:
     for phase, options in sorted(opt['datasets'].items()):
         with naming_sections(given, 'datasets', phase):
             loaders[phase] = _build_loader(opt, options)
+            name_apart(loaders[phase].dataset, phase, opt['datasets'])
     with naming_sections(given):
         model = build_model(opt)
-    for phase, loader in loaders.items():
-        with naming_sections(given, 'datasets', phase):
-            try_validation(model, loader)
+    check_start(model, loaders, pairs=pairs, naming=partial(naming_sections, given))
     return model, list(loaders.values())
 
 

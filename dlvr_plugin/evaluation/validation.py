@@ -9,6 +9,7 @@ from collections import deque
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -21,23 +22,27 @@ from torch.utils.data import DataLoader
 
 from dlvr_plugin.archs import spec_of
 from dlvr_plugin.clips.images import write_image
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import DataError, StopRequested
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.random_state import random_states_kept
 from dlvr_plugin.core.stop_request import StopRequest
 from dlvr_plugin.evaluation.measuring import exact_convolutions, measure_clip, measure_frame
 from dlvr_plugin.evaluation.own_loops import has_stock_loop, keeps_own_loop, restore_with_own_loop
+from dlvr_plugin.evaluation.unchanged_generator import SavedFrames, measure_once
 from dlvr_plugin.evaluation.validation_frames import (
     RestoredFrame,
     ShortClips,
+    has_independent_frames,
     list_frames,
     restore_frames,
     share_samples,
 )
 from dlvr_plugin.evaluation.validation_metrics import check_clip_lengths, load_metrics
 from dlvr_plugin.evaluation.validation_pictures import ClipPictures
-from dlvr_plugin.evaluation.validation_results import Values, log_results
+from dlvr_plugin.evaluation.validation_results import Values, log_results, metric_to_keep
 from dlvr_plugin.metrics.frames import Frame
+from dlvr_plugin.options.set_names import repeats_earlier_set
 from dlvr_plugin.options.validation_options import ValidationOptions
 
 _NUM_THREADS = min(4, os.cpu_count() or 1)
@@ -78,11 +83,22 @@ def validate(
         return
     with _training_unchanged(model):
         run = _Run(model, dataloader.dataset, current_iter, save_img, stop_request or StopRequest())
-        values, images = run.measure()
+        values, images = measure_once(
+            model, run.dataset, current_iter, save_img=save_img, measure=run.measure, path_of=run.path_of
+        )
         if get_dist_info()[0] == 0:
-            log_results(model, run.set_name, run.lengths, run.measurements, values, current_iter, tb_logger)
+            log_results(
+                model, run.set_name, run.lengths, run.measurements, values, current_iter, tb_logger, run.options
+            )
             if tb_logger:
                 images.log(tb_logger, current_iter)
+    repeat_start_warning(model)
+
+
+def repeat_start_warning(model: BaseModel) -> None:
+    """Point from the scores of a test to the warnings of the start check, which may be far above them."""
+    if not model.opt['is_train'] and getattr(model, 'start_warnings', None):
+        get_logger().warning('These scores may be misleading. See the warning from the start of the test.')
 
 
 def try_validation(model: BaseModel, dataloader: DataLoader) -> None:
@@ -96,7 +112,13 @@ def try_validation(model: BaseModel, dataloader: DataLoader) -> None:
     """
     if not keeps_own_loop(model, dataloader.dataset):
         with _training_unchanged(model):
-            _Run(model, dataloader.dataset, 0, save_img=False, stop_request=StopRequest()).measure_one()
+            run = _Run(model, dataloader.dataset, 0, save_img=False, stop_request=StopRequest())
+            if run.omitted:
+                get_logger().warning(
+                    f'{run.set_name} has one frame of each sequence, so all frames are scored, and '
+                    f'{", ".join(run.omitted)} cannot be applied. To evaluate whole sequences, use ClipTestDataset.'
+                )
+            run.measure_one()
 
 
 @contextmanager
@@ -140,8 +162,11 @@ class _Run:
         self.samples = list_frames(dataset)
         self._run_sample = None if has_stock_loop(type(model)) else partial(restore_with_own_loop, model, dataset)
         self.lengths = {clip: length for clip, _, length in self.samples}
-        check_clip_lengths(self.lengths, self.set_name, self.opt['val'])
+        if not (is_independent := has_independent_frames(dataset)):
+            check_clip_lengths(self.lengths, self.set_name, self.opt['val'])
         self.measurements = load_metrics(self.opt['val'])
+        self.omitted = self._omit_temporal_options() if is_independent else []
+        self._saved: SavedFrames = {}
         for name, each in self.measurements.items():
             if each.spec.looks_at != 'frame' and not self.samples[0][0]:
                 raise DataError(f'val.metrics.{name} requires video clips, but {self.set_name} contains single images.')
@@ -152,8 +177,21 @@ class _Run:
         self._on_device = [each for each in self.measurements.values() if each.is_on_device]
         self._on_cpu = [each for each in self.measurements.values() if not each.is_on_device]
 
-    def measure(self) -> tuple[Values, ClipPictures]:
-        """Run validation on the dataset, and return the metric values and TensorBoard images from all processes."""
+    def _omit_temporal_options(self) -> list[str]:
+        """Remove the options that relate a frame to its neighbors in the dataset, and return their keys."""
+        temporal = [name for name, each in self.measurements.items() if each.spec.looks_at != 'frame']
+        if self.opt['is_train'] and (best := metric_to_keep(self.opt, self.set_name)) in temporal:
+            raise DataError(
+                f'val.keep_best: {best} compares consecutive frames, but {self.set_name} has one frame of each '
+                'sequence. Choose another metric, or use ClipTestDataset.'
+            )
+        omitted = [f'val.{name}' for name in ('skip_frames', 'steady') if getattr(self.options, name)]
+        self.options = replace(self.options, skip_frames=0, steady=False)
+        self.measurements = {name: each for name, each in self.measurements.items() if name not in temporal}
+        return omitted + [f'val.metrics.{name}' for name in temporal]
+
+    def measure(self) -> tuple[Values, ClipPictures, SavedFrames]:
+        """Return the metric values and TensorBoard images from all processes, and the frames that this one saved."""
         rank, world_size = get_dist_info()
         indices = share_samples(self.samples, rank, world_size, by_clip=bool(self._clip_metrics or self.options.steady))
         values: Values = {}
@@ -189,7 +227,7 @@ class _Run:
             raise StopRequested(signal_number)
         if self.opt['dist']:
             values, images = _gather(values, images)
-        return values, images
+        return values, images, self._saved
 
     def measure_one(self) -> None:
         """Evaluate the first non-skipped frame (or frame pair, for temporal metrics) as a sanity check."""
@@ -223,9 +261,13 @@ class _Run:
             if self.stop_request.is_seen:
                 return
 
+    def path_of(self, clip: str, name: str) -> Path:
+        """Return the file for a restored frame."""
+        return _image_path(self.opt, self.set_name, clip, name, self.current_iter)
+
     def _save(self, frame: RestoredFrame) -> None:
         if self.save_img:
-            path = _image_path(self.opt, self.set_name, frame, self.current_iter)
+            path = self._saved[frame.clip, frame.name] = self.path_of(frame.clip, frame.name)
             path.parent.mkdir(parents=True, exist_ok=True)
             write_image(path, frame.result)
 
@@ -294,21 +336,23 @@ def _gather(values: Values, images: ClipPictures) -> tuple[Values, ClipPictures]
     return merged, images
 
 
-def _image_path(opt: dict[str, Any], set_name: str, frame: RestoredFrame, current_iter: int | str) -> Path:
+def _image_path(opt: dict[str, Any], set_name: str, clip: str, name: str, current_iter: int | str) -> Path:
     """Return the path for saving a restored frame, following BasicSR's naming scheme.
 
-    During training, video clips are saved in a separate folder for each iteration.
+    During training, video clips are saved in a separate folder for each iteration. Single images get a folder for
+    their set only if they would replace the images of another set.
 
     Raises:
         DataError: If the clip name would place the file outside the visualization folder.
     """
-    if Path(frame.clip).is_absolute() or '..' in Path(frame.clip).parts:
+    if Path(clip).is_absolute() or '..' in Path(clip).parts:
         raise DataError(
-            f'{set_name}: cannot save clip {frame.clip}, because its name points outside the visualization folder.'
+            f'{set_name}: cannot save clip {clip}, because its name points outside the visualization folder.'
         )
     root, suffix = Path(opt['path']['visualization']), opt['val'].get('suffix') or opt['name']
     if opt['is_train']:
-        if not frame.clip:
-            return root / frame.name / f'{frame.name}_{current_iter}.png'
-        return root / str(current_iter) / set_name / frame.clip / f'{frame.name}_{opt["name"]}_{current_iter}.png'
-    return root / set_name / frame.clip / f'{frame.name}_{suffix}.png'
+        if not clip:
+            root /= set_name * repeats_earlier_set(opt.get('datasets') or {}, set_name)
+            return root / name / f'{name}_{current_iter}.png'
+        return root / str(current_iter) / set_name / clip / f'{name}_{opt["name"]}_{current_iter}.png'
+    return root / set_name / clip / f'{name}_{suffix}.png'

@@ -55,6 +55,21 @@ def list_frames(dataset: Dataset[Any]) -> list[tuple[str, int, int]]:
     return [(clip, 0, info['folder'].count(clip)) for clip in dataset.folders]  # type: ignore[attr-defined]
 
 
+def has_whole_clips(dataset: Any) -> bool:
+    """Return True if each sample of a dataset is a clip, and not a frame or its window."""
+    info = getattr(dataset, 'data_info', None)
+    return bool(info) and len(info['idx']) != len(dataset)  # type: ignore[index]
+
+
+def has_independent_frames(dataset: Any) -> bool:
+    """Return True if a dataset labels frames of different sequences as one clip, as BasicSR's Vimeo-90K set does."""
+    if any(each.__name__ == 'VideoTestVimeo90KDataset' for each in type(dataset).__mro__):
+        return True
+    info = getattr(dataset, 'data_info', None) or {}
+    files, clips = flatten_strings(info.get('gt_path')), info.get('folder', ())
+    return len({*clips}) < len(clips) == len(files) == len({Path(each).parent for each in files})
+
+
 class ShortClips(Dataset[Any]):
     """Dataset wrapper that truncates each clip to its first ``num_frames`` frames.
 
@@ -63,8 +78,7 @@ class ShortClips(Dataset[Any]):
 
     def __init__(self, dataset: Dataset[Any], num_frames: int) -> None:
         self.dataset, self.num_frames = dataset, num_frames
-        info = getattr(dataset, 'data_info', None)
-        self._has_clips = info is not None and len(info['idx']) != len(self)
+        self._has_clips = has_whole_clips(dataset)
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self.dataset, name)
@@ -174,7 +188,7 @@ def _restore_sample(model: BaseModel, dataset: Any, index: int, run: RunSample |
             f'sample has {len(truths)} ground-truth frame(s). Set num_frame to -1 for a whole-clip network, or to 1 '
             'for a single-image network.'
         )
-    paths = _flatten_strings(batch.get('lq_path'))
+    paths = flatten_strings(batch.get('lq_path'))
     if len(results) == 1:  # a sliding-window model, or a recurrent model that returns only the center frame
         paths = paths[len(paths) // 2 :][:1]
     for offset, result in enumerate(results):
@@ -257,8 +271,8 @@ def _to_frames(visual: Tensor) -> list[Tensor]:
     return [visual] if visual.dim() == 4 else list(visual.transpose(0, 1))
 
 
-def _flatten_strings(value: Any) -> list[str]:
+def flatten_strings(value: Any) -> list[str]:
     """Return a flat list of the strings in a collated value, which can be a string or nested lists of strings."""
     if isinstance(value, (list, tuple)):
-        return [text for each in value for text in _flatten_strings(each)]
+        return [text for each in value for text in flatten_strings(each)]
     return [value] if isinstance(value, str) else []

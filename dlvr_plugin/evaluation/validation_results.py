@@ -33,11 +33,13 @@ def log_results(
     values: Values,
     current_iter: int | str,
     tb_logger: Any,
+    options: ValidationOptions | None = None,
 ) -> None:
     """Log the mean metric values and the evaluation settings, and save the best checkpoint.
 
     The log uses BasicSR's format. The results are also stored in ``model.metric_results`` and, during training, in
     ``model.best_metric_results``. ``current_iter`` is the training iteration, or the run name during testing.
+    ``options`` replaces the ``val`` section, if some of its options do not apply to this set.
     """
     if not measurements:
         return
@@ -49,7 +51,7 @@ def log_results(
     _warn_about_excluded(set_name, values, means)
     if model.opt['is_train']:
         _update_best(model, set_name, means, current_iter)
-    options = ValidationOptions.from_section(model.opt['val'])
+    options = options or ValidationOptions.from_section(model.opt['val'])
     best = getattr(model, 'best_metric_results', {}).get(set_name, {}) if model.opt['is_train'] else {}
     text = _format_means(set_name, means, by_clip, best)
     get_root_logger().info(f'{text}\t{describe_protocol(options, measurements.values())}\n')
@@ -135,6 +137,15 @@ def _format_means(
     return text
 
 
+def metric_to_keep(opt: Mapping[str, Any], set_name: str) -> str | None:
+    """Return the metric that ``val.keep_best`` selects, or None if it does not refer to this validation set."""
+    if not (wanted := opt['val'].get('keep_best')):
+        return None
+    wanted_set, _, name = str(wanted).rpartition('/')
+    first_set = next(each['name'] for phase, each in opt['datasets'].items() if phase.startswith('val'))
+    return name if set_name == (wanted_set or first_set) else None
+
+
 def _keep_best(
     model: BaseModel, set_name: str, means: Mapping[str, float], wanted: str, current_iter: int | str
 ) -> None:
@@ -142,9 +153,7 @@ def _keep_best(
 
     The best score persists across runs of the same experiment.
     """
-    wanted_set, _, name = wanted.rpartition('/')
-    first_set = next(each['name'] for phase, each in model.opt['datasets'].items() if phase.startswith('val'))
-    if set_name != (wanted_set or first_set) or math.isnan(means[name]):
+    if (name := metric_to_keep(model.opt, set_name)) is None or math.isnan(means[name]):
         return
     record = Path(model.opt['path']['models']) / f'net_g_{_BEST}.json'
     higher = direction_of(model.opt['val']['metrics'][name]) == 'higher'

@@ -10,5 +10,6 @@ def warn_of_large_offset(offset: float) -> None:
     if not offset <= LARGE_OFFSET:
         get_logger().warning(
             f'Offset abs mean is {offset:.1f}, larger than {LARGE_OFFSET}. The alignment may have diverged. If the '
-            'offsets keep growing in training, resume from an earlier checkpoint with a lower train.dcn_lr_mul.'
+            'offsets keep growing in training, resume from an earlier checkpoint with a lower learning rate. In '
+            'EDVRModel, train.dcn_lr_mul lowers it only for these layers.'
         )

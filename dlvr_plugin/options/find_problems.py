@@ -10,6 +10,7 @@ from dlvr_plugin.core.typed_values import show_number
 from dlvr_plugin.options.loss_checks import find_drowned_losses, find_loop_arguments
 from dlvr_plugin.options.problems import KeyPath, OptionsError, Problem, dotted, format_report
 from dlvr_plugin.options.run import run_options
+from dlvr_plugin.options.set_names import distinct_names
 from dlvr_plugin.options.yaml_reader import Document
 
 _MAX_WORKERS_PER_CORE = 4
@@ -85,7 +86,7 @@ def _check_best(val: Mapping[str, Any], datasets: Mapping[str, Any]) -> Iterator
         return
     set_name, _, name = wanted.rpartition('/')
     metrics = val.get('metrics') or {}
-    sets = [dataset.get('name') for phase, dataset in datasets.items() if phase.startswith('val')]
+    sets = [each for phase, each in distinct_names(datasets).items() if phase.startswith('val')]
     if name not in metrics or (set_name and set_name not in sets):
         yield (
             ('val', 'keep_best'),

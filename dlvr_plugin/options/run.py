@@ -188,8 +188,9 @@ def _keys_of_train() -> Mapping[str, bool]:
 
 def _train(name: str, model: ModelOptions) -> Section:
     loop = section_of(RunOptions, skip=('keep_last',) if 't' in model.networks else ('keep_last', 'grad_clip_t'))
+    has_host = 't' in model.networks
     elsewhere = {
-        key: f'{name} does not use this option. Remove it or change model_type.'
+        key: f'{name} does not use this option. Remove it or change {"host_model" if has_host else "model_type"}.'
         for key in _keys_of_train().keys() - model.train.keys()
     }
     if 'fix_flow' in model.train:

@@ -10,6 +10,8 @@ from typing import Any
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.log import muted
 from dlvr_plugin.core.run_devices import requesting_gpus
+from dlvr_plugin.evaluation.start.check import Pairs
+from dlvr_plugin.evaluation.start.starting_point import StartingPoint
 from dlvr_plugin.evaluation.test_run import prepare_test
 from dlvr_plugin.evaluation.validation import validate
 from dlvr_plugin.options.error_context import naming_sections
@@ -19,7 +21,6 @@ from dlvr_plugin.options.parse import complete_options
 from dlvr_plugin.options.yaml_reader import Document
 from dlvr_plugin.training.first_step import take_first_step
 from dlvr_plugin.training.setup import Training, prepare
-from dlvr_plugin.training.starting_point import StartingPoint, check_starting_point
 
 
 def try_run(document: Document, root: Path, *, is_train: bool | None = None) -> None:
@@ -38,22 +39,21 @@ def try_run(document: Document, root: Path, *, is_train: bool | None = None) -> 
         if is_train:
             with _prepared_training(document, root):
                 return
-        prepare_test(*_complete(document, root, is_train=False))
+        prepare_test(*_complete(document, root, is_train=False), pairs='none')
+
+
+def find_start_warnings(document: Document, root: Path) -> list[str]:
+    """Like ``try_run``, but also compare the weights with the data, and return the warnings of the start check."""
+    with muted(), requesting_gpus(document.value.get('num_gpu')):
+        if not is_training(document.value):
+            return list(prepare_test(*_complete(document, root, is_train=False), pairs='all')[0].start_warnings)
+        with _prepared_training(document, root, pairs='all') as training:
+            return list(getattr(training.model, 'start_warnings', ()))
 
 
 def try_training(document: Document, root: Path) -> StartingPoint:
-    """Like ``try_run`` for a training run, but also check that its starting weights fit its data."""
-    with (
-        muted(),
-        requesting_gpus(document.value.get('num_gpu')),
-        _prepared_training(document, root) as training,
-        training.precision.suspended(),
-    ):
-        model, opt = training.model, training.given.values
-        files = {key: value for key, value in training.opt['datasets']['train'].items() if isinstance(value, str)}
-        opt['datasets']['train'].update(files)  # a missing LMDB may have been replaced by its counterpart
-        has_weights = opt['path'].get('pretrain_network_g') or opt['network_g']['type'] == 'SpandrelNet'
-        return check_starting_point(opt, model.get_bare_model(model.net_g) if has_weights else None)
+    """Return the result of ``find_start_warnings`` in the form of version 0.9."""
+    return StartingPoint(warnings=find_start_warnings(document, root))
 
 
 def measure_step(document: Document, root: Path) -> float:
@@ -76,7 +76,7 @@ def measure_step(document: Document, root: Path) -> float:
 def measure_validation(document: Document, root: Path) -> float:
     """Measure the duration of one pass over the datasets of a test file in seconds. See ``try_run``."""
     with muted(), requesting_gpus(document.value.get('num_gpu')):
-        model, loaders = prepare_test(*_complete(document, root, is_train=False))
+        model, loaders = prepare_test(*_complete(document, root, is_train=False), pairs='none')
         start = time.perf_counter()
         for loader in loaders:
             validate(model, loader, model.opt['name'], None)
@@ -84,9 +84,9 @@ def measure_validation(document: Document, root: Path) -> float:
 
 
 @contextmanager
-def _prepared_training(document: Document, root: Path) -> Iterator[Training]:
+def _prepared_training(document: Document, root: Path, pairs: Pairs = 'none') -> Iterator[Training]:
     """Yield a ``Training`` instance that has completed a trial step, without writing any files."""
-    training = prepare(*_complete(document, root, is_train=True))
+    training = prepare(*_complete(document, root, is_train=True), pairs)
     try:
         if training.doubts:  # a dry run has no log, and must not pass silently
             with naming_sections(training.given):

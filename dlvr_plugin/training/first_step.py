@@ -16,13 +16,10 @@ from torch import nn
 from torch.amp import GradScaler
 from torch.optim import Optimizer
 
-from dlvr_plugin.archs import spec_of
-from dlvr_plugin.core.errors import DivergenceError, InvalidValueError
+from dlvr_plugin.core.errors import DivergenceError
 from dlvr_plugin.core.log import muted
 from dlvr_plugin.core.random_state import random_states_kept
-from dlvr_plugin.losses.target_windows import is_window_of
 from dlvr_plugin.ops.nested_tensors import for_each_tensor
-from dlvr_plugin.training.step_errors import explain_shapes, explaining_step_errors
 from dlvr_plugin.training.updates import GuardedUpdates
 from dlvr_plugin.weights.held_losses import learned_losses_of
 
@@ -37,29 +34,14 @@ def take_first_step(model: BaseModel, batch: Mapping[str, Any], updates: Guarded
         batch: A batch from the training dataset.
         updates: The wrapper around the model's optimizers.
         last_iter: The last iteration of the run.
-
-    Raises:
-        InvalidValueError: If the batch, the networks and the losses are incompatible.
     """
     with _state_restored(model, updates.scalers.values()), muted():
-        with explaining_step_errors(model) as losses:
-            with suppress(DivergenceError), updates.only_batch():
-                start = time.perf_counter()
-                model.feed_data(for_each_tensor(dict(batch), torch.clone))
-                _check_input(model)
-                model.optimize_parameters(last_iter)
-                model.get_current_log()  # synchronizes with the GPU
-            seconds = time.perf_counter() - start
-        # Broadcasting can hide a shape mismatch. If it is over a window, report_broadcasts has seen the losses' inputs.
-        if (problem := explain_shapes(model)) and not (losses and is_window_of(model.output, model.gt)):
-            raise InvalidValueError(problem)
-    return seconds
-
-
-def _check_input(model: BaseModel) -> None:
-    spec, lq = spec_of(model.opt.get('network_g')), vars(model).get('lq')
-    if spec is not None and torch.is_tensor(lq):
-        spec.check_sample(lq.shape, model.opt.get('scale'))
+        start = time.perf_counter()
+        with suppress(DivergenceError), updates.only_batch():
+            model.feed_data(for_each_tensor(dict(batch), torch.clone))
+            model.optimize_parameters(last_iter)
+            model.get_current_log()  # synchronizes with the GPU
+        return time.perf_counter() - start
 
 
 @contextmanager

@@ -25,6 +25,7 @@ from dlvr_plugin.data.clip_frames import disable_clip_caches
 from dlvr_plugin.data.dataset_checks import build_checked_dataset
 from dlvr_plugin.data.sample_errors import read_sample
 from dlvr_plugin.options.error_context import naming_sections
+from dlvr_plugin.options.set_names import name_apart
 from dlvr_plugin.training.protocols import GivenOptions
 
 Place = tuple[int, int]  # epoch, index in the enlarged dataset
@@ -192,7 +193,8 @@ def build_val_loaders(opt: Mapping[str, Any], given: GivenOptions) -> dict[str, 
     for phase, dataset in opt['datasets'].items():
         if phase.split('_')[0] == 'val':
             with naming_sections(given, 'datasets', phase):
-                loaders[phase] = _build_loader(opt, build_checked_dataset(dataset), dataset)
+                name_apart(built := build_checked_dataset(dataset), phase, opt['datasets'])
+                loaders[phase] = _build_loader(opt, built, dataset)
     return loaders
 
 

@@ -104,10 +104,10 @@ class Precision:
         net.forward = wrapped  # type: ignore[method-assign]
 
     @contextmanager
-    def suspended(self) -> Iterator[None]:
-        """Temporarily run the networks in float32 and without compilation."""
-        self.is_active = False
+    def suspended(self, *, is_suspended: bool = True) -> Iterator[None]:
+        """Temporarily run the networks in float32 and without compilation, or interrupt such a context."""
+        was_active, self.is_active = self.is_active, not is_suspended
         try:
             yield
         finally:
-            self.is_active = True
+            self.is_active = was_active

@@ -1,9 +1,11 @@
 """Training progress reporting for the terminal, the log file, TensorBoard and Weights & Biases."""
 
 import datetime
+import sys
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +19,7 @@ from tqdm.contrib.logging import logging_redirect_tqdm
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.log import shows_next_steps
 from dlvr_plugin.core.platforms import format_command, peak_memory
+from dlvr_plugin.core.requirements import MISSING_WANDB
 
 _FIRST_SECONDS = 20.0  # log the remaining time after this many seconds if no log line has shown it yet
 
@@ -153,6 +156,14 @@ def format_value(name: str, value: float) -> str:
     '4.273e-07'
     """
     return f'{value:.2f}' if '_acc_' in name else f'{value:#.4g}'.rstrip('.')
+
+
+def check_wandb(opt: Mapping[str, Any]) -> None:
+    """Raise InvalidValueError if a run would log to Weights & Biases, and that package is missing."""
+    logger = opt['logger']
+    is_used = (logger.get('wandb') or {}).get('project') and logger.get('use_tb_logger') and 'debug' not in opt['name']
+    if is_used and 'wandb' not in sys.modules and find_spec('wandb') is None:
+        raise InvalidValueError(MISSING_WANDB)
 
 
 @master_only

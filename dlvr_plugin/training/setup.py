@@ -1,13 +1,14 @@
 """Builds the data loaders, model and progress counters for a new or resumed training run."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
 from basicsr.models import build_model
 
-from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.evaluation.validation import try_validation
+from dlvr_plugin.evaluation.start.check import Pairs, check_start
 from dlvr_plugin.evaluation.validation_metrics import load_metrics
 from dlvr_plugin.options.error_context import naming_sections
 from dlvr_plugin.options.run_options import RunOptions
@@ -19,24 +20,26 @@ from dlvr_plugin.training.loaders import (
     prefetch,
 )
 from dlvr_plugin.training.position import Position
+from dlvr_plugin.training.progress import check_wandb
 from dlvr_plugin.training.protocols import GivenOptions, networks_of
 from dlvr_plugin.training.resume import check_random_state
 from dlvr_plugin.training.safeguards import Safeguards
-from dlvr_plugin.training.step_errors import report_broadcasts
 from dlvr_plugin.weights.held_losses import log_recipes
 from dlvr_plugin.weights.training_state import load_resume_state
 
 
-def prepare(opt: dict[str, Any], given: GivenOptions) -> 'Training':
+def prepare(opt: dict[str, Any], given: GivenOptions, pairs: Pairs = 'known') -> 'Training':
     """Set up training and run a trial step, without writing any files.
 
-    See ``loop.train`` for the arguments and exceptions.
+    See ``loop.train`` for the arguments and exceptions, and ``check_start`` for ``pairs``.
     """
     state = load_state(opt, given)
+    with naming_sections(given, 'logger'):
+        check_wandb(opt)
     with naming_sections(given, 'val'):
         load_metrics(opt.get('val'))  # load them before training, because their weights may have to be downloaded
     training = Training(opt, given, state)
-    training.try_out()
+    training.try_out(pairs)
     return training
 
 
@@ -77,7 +80,6 @@ class Training:
         self.opt, self.given = opt, given
         self.options = options = RunOptions.from_options(opt)
         self.total_iter = int(opt['train']['total_iter'])
-        self.doubts: list[str] = []  # warnings from the trial step
         self.is_resumed = state is not None
         self.position = Position.at_start(state, opt, given)
         with naming_sections(given, 'datasets', 'train'):
@@ -104,15 +106,30 @@ class Training:
         with naming_sections(given, 'datasets', 'train'):
             self.first_batch, self.batches = prefetch(loader, opt)  # ``batches`` also yields the first one
 
-    def try_out(self) -> None:
-        """Run a trial training step and validate on one frame from each validation set, without side effects."""
+    @property
+    def doubts(self) -> list[str]:
+        """The warnings of the start check that a dry run reports as errors."""
+        return list(getattr(self.model, 'start_conflicts', ()))
+
+    def try_out(self, pairs: Pairs = 'known') -> None:
+        """Run the start check with a trial training step, without side effects. See ``check_start`` for ``pairs``."""
         if self.first_batch is None:  # the run is finished
             return
-        report_broadcasts(self.model, self.doubts.append)
-        with naming_sections(self.given), self.naming_operators():
+        with self.precision.suspended():
+            check_start(
+                self.model,
+                self.val_loaders if self.opt.get('val') is not None else {},
+                pairs=pairs,
+                trial_step=self._take_trial_step,
+                naming=self._naming,
+            )
+
+    def _take_trial_step(self) -> None:
+        assert self.first_batch is not None
+        with self.precision.suspended(is_suspended=False):
             take_first_step(self.model, self.first_batch, self.updates, self.total_iter)
-        for doubt in self.doubts:
-            get_logger().warning(doubt)
-        for phase, loader in self.val_loaders.items() if self.opt.get('val') is not None else ():
-            with naming_sections(self.given, 'datasets', phase), self.naming_operators(), self.precision.suspended():
-                try_validation(self.model, loader)
+
+    @contextmanager
+    def _naming(self, *key: str) -> Iterator[None]:
+        with naming_sections(self.given, *key), self.naming_operators():
+            yield

@@ -88,10 +88,12 @@ def test_training_and_test_use_every_gpu(on, tmp_path_factory, tmp_path, file, g
     torch.save({'params': build_network(opt['network_g'] | smaller_network(opt)).state_dict()}, start)
     output, validated = run_script(python, file, 'num_gpu=auto', f'train:channels_last={bool(ranks)}')
     assert re.search(f'Training on the GPU.*total batch size is {2 * gpus}', output)
+    assert 'skips the comparison' not in output
     assert f'Used GPUs: {[1] if ranks else list(range(gpus))}' in output
     assert '3, 3], strides()' not in output  # DDP also warns about 1x1 kernels, whose two layouts are the same
     output, tested = run_script(python, dict(RECIPES)[file], 'num_gpu=auto')
     assert 'Testing on the GPU' in output
+    assert 'skips the comparison' not in output
     assert [tested[key] for key in ('psnr', 'lpips')] == pytest.approx(
         [validated['psnr'], validated['lpips']], rel=0.03
     )

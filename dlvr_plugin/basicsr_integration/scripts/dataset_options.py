@@ -13,6 +13,7 @@ from dlvr_plugin.core.errors import InvalidValueError, UserError
 from dlvr_plugin.data.dataset_checks import build_paired, check_layout, pairs_by_position
 from dlvr_plugin.data.sample_errors import missing_option
 from dlvr_plugin.options.problems import advise_on_missing, dotted
+from dlvr_plugin.options.set_names import name_apart
 
 
 def build_explained_dataset(
@@ -20,17 +21,17 @@ def build_explained_dataset(
 ) -> Any:
     """Call the script's ``build_dataset``. Raise UserError for a missing option, or mismatched or empty test data."""
     is_unused = options.get('phase') != 'train' and run_options.get('val') is None
+    section = str(next((key for key, each in run_options['datasets'].items() if each is options), options.get('phase')))
     try:
         if is_unused:
             return build(options, *args, **kwargs)
-        dataset = build_paired(lambda section: build(section, *args, **kwargs), options)
+        dataset = build_paired(lambda given: build(given, *args, **kwargs), options)
     except (LookupError, TypeError, AttributeError, AssertionError, ValueError, OSError, RuntimeError) as error:
         if isinstance(error, UserError) or not (name := _find_missing(options, error)):
             if problem := _find_layout_problem(options):
                 raise problem from error
             raise
-        phases = (each for each, section in run_options['datasets'].items() if section is options)
-        key = ('datasets', str(next(phases, options.get('phase'))), name)
+        key = ('datasets', section, name)
         raise InvalidValueError(
             f'{dotted(key)} is missing, but {options.get("type", "BasicSR")} requires it.{advise_on_missing(key)}'
         ) from error
@@ -38,6 +39,8 @@ def build_explained_dataset(
         get_logger().warning(f'{options["name"]}: {problem} Continuing with the clips that BasicSR pairs by position.')
     elif options.get('phase') == 'train' and (problem := _find_layout_problem(options)):
         get_logger().warning(f'{options.get("name")}: {problem} Continuing, but such a sample will abort the run.')
+    if run_options['datasets'].get(section) is options:
+        name_apart(dataset, section, run_options['datasets'])
     return dataset
 
 

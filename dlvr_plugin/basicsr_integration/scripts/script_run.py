@@ -1,7 +1,7 @@
 """Runtime patches for BasicSR's training and test scripts.
 
-Patches for argument parsing and output paths are always applied. The data loaders and the model are only patched if the
-option file uses the plugin.
+Argument parsing, output paths and the start check are always patched in. The data order, the validation loop and the
+safeguards are only added if the option file uses the plugin.
 """
 
 import sys
@@ -54,7 +54,8 @@ from dlvr_plugin.core.run_resources import RUN_RESOURCES, close_with_caller
 from dlvr_plugin.core.system import LESS_MEMORY, is_out_of_memory
 from dlvr_plugin.core.user_modules import load_user_classes
 from dlvr_plugin.data.clip_frames import disable_clip_caches
-from dlvr_plugin.evaluation.validation import try_validation, validate
+from dlvr_plugin.evaluation.start.check import check_start
+from dlvr_plugin.evaluation.validation import validate
 from dlvr_plugin.evaluation.validation_metrics import load_metrics
 from dlvr_plugin.options.arguments import check_launcher
 from dlvr_plugin.options.capabilities import Capabilities, capabilities_of, decide_capabilities
@@ -63,14 +64,12 @@ from dlvr_plugin.options.output_paths import resolve_output_paths
 from dlvr_plugin.training.determinism import chosen_algorithms
 from dlvr_plugin.training.freezing import finish_freezing
 from dlvr_plugin.training.progress import init_wandb_logger
-from dlvr_plugin.training.step_errors import explaining_step_errors, report_broadcasts
 from dlvr_plugin.weights.held_losses import log_recipes
 from dlvr_plugin.weights.training_state import remove_old_states
 
 _STOCK_TRAINING_LOOP = '01b7aebcd600c859'  # train_pipeline in BasicSR 1.4.2 and master
 _STOCK_TEST_LOOP, _STOCK_WANDB = '3746b1dd9ed0f5ad', 'd072907eba99bb93'
 _STOCK_SAMPLER = '5fbe7528598cc4d4'  # EnlargedSampler.__iter__ in BasicSR 1.4.2 and master
-_ADAPTED = ('build_dataloader', 'build_model', 'init_wandb_logger')
 
 
 def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: FrameType) -> Any:
@@ -126,7 +125,7 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
             run.guard(TolerantOptions(rest[0], root, is_train=opt['is_train']))
         run.adapt(script)
     elif 'build_model' in script:
-        script['build_model'] = _Adapter(_build_plain_model, script['build_model'], warnings=warnings)
+        _PlainRun(opt, capabilities, warnings=warnings).adapt(script)
     return (opt, *rest) if isinstance(parsed, tuple) else opt
 
 
@@ -162,10 +161,8 @@ def _choose_default_weights(opt: dict[str, Any]) -> None:
         opt['prefer_ema'] = False
 
 
-def _build_plain_model(build: Callable[..., Any], opt: dict[str, Any], *, warnings: Sequence[str] = ()) -> Any:
+def _build_plain_model(build: Callable[..., Any], opt: dict[str, Any]) -> Any:
     """Build the model as the script would. Even a file without the plugin's classes may hold a self-training loss."""
-    for warning in warnings:
-        get_logger().warning(warning)
     get_logger().info(describe_devices(opt))
     log_skipped()
     warn_of_wrong_arguments(opt)
@@ -176,15 +173,14 @@ def _build_plain_model(build: Callable[..., Any], opt: dict[str, Any], *, warnin
     with explaining_loss_options(opt):
         model = build(opt)
     loss_states.install(type(model))  # in case the model overrides saving or resuming
-    report_broadcasts(model, get_logger().warning)
     finish_freezing(model)
     if opt['is_train'] and not opt['path'].get('resume_state'):
         log_recipes(model)
     return model
 
 
-class _ScriptRun:
-    """Wraps the functions that a BasicSR script calls to build its data loaders and model.
+class _PlainRun:
+    """Wraps the functions that a BasicSR script calls to build its data loaders and model, to add the start check.
 
     Args:
         opt: The parsed options.
@@ -202,9 +198,37 @@ class _ScriptRun:
         warnings: Sequence[str] = (),
     ) -> None:
         self._opt, self._notes, self._capabilities = opt, notes, capabilities
-        self._val_loaders: list[Any] = []
+        self._val_loaders: dict[str, Any] = {}
         self._warnings = list(warnings)
-        self._training: GuardedTraining | None = None
+
+    def adapt(self, script: dict[str, Any]) -> None:
+        """Wrap the functions that the BasicSR script has."""
+        script.update({name: _Adapter(each, script[name]) for name, each in self._adapters().items() if name in script})
+
+    def _adapters(self) -> dict[str, Callable[..., Any]]:
+        return {'build_dataloader': self.build_dataloader, 'build_model': self.build_model}
+
+    def build_dataloader(self, build: Callable[..., Any], dataset: Any, options: Any, *args: Any, **kwargs: Any) -> Any:
+        loader = build(dataset, options, *args, **kwargs)
+        if options.get('phase') != 'train':
+            sections = (key for key, each in self._opt['datasets'].items() if each is options)
+            self._val_loaders[next(sections, f'{options.get("phase")} {len(self._val_loaders) + 1}')] = loader
+        return loader
+
+    def build_model(self, build: Callable[..., Any], opt: dict[str, Any]) -> Any:
+        """Build and check the model. A modified script may use it in any way, so its data is not sampled."""
+        for warning in self._warnings:
+            get_logger().warning(warning)
+        model, is_stock = _build_plain_model(build, opt), self._capabilities.has_safeguards
+        loaders = self._val_loaders if is_stock and opt.get('val') is not None else {}
+        check_start(model, loaders, pairs='known' if is_stock else 'none', has_own_loop=True)
+        return model
+
+
+class _ScriptRun(_PlainRun):
+    """Also adds the plugin's validation loop and the safeguards, for option files that use the plugin."""
+
+    _training: GuardedTraining | None = None
 
     def guard(self, given: TolerantOptions) -> None:
         """Add the safeguards, which rely on the order of the calls in BasicSR's unmodified scripts."""
@@ -214,36 +238,28 @@ class _ScriptRun:
         if self._opt['is_train']:
             self._training = GuardedTraining(self._opt, read_run_options(self._opt, loop_options), given, RUN_RESOURCES)
 
-    def adapt(self, script: dict[str, Any]) -> None:
-        """Wrap the functions that the BasicSR script calls to create its data loaders, model and loggers."""
-        adapters = {name: getattr(self, name) for name in _ADAPTED} | (
-            self._training.adapters if self._training else {}
-        )
-        script.update({name: _Adapter(each, script[name]) for name, each in adapters.items() if name in script})
+    def _adapters(self) -> dict[str, Callable[..., Any]]:
+        of_training = self._training.adapters if self._training else {}
+        return {**super()._adapters(), 'init_wandb_logger': self.init_wandb_logger, **of_training}
 
     def build_dataloader(self, build: Callable[..., Any], dataset: Any, options: Any, *args: Any, **kwargs: Any) -> Any:
-        if options['phase'] != 'train':
-            self._val_loaders.append(build(dataset, options, *args, **kwargs))
-            return self._val_loaders[-1]
-        if self._training:
+        if self._training and options['phase'] == 'train':
             build = partial(self._training.build_dataloader, build)
-        return build(dataset, options, *args, **kwargs)
+        return super().build_dataloader(build, dataset, options, *args, **kwargs)
 
     def init_wandb_logger(self, original: Callable[..., Any], opt: dict[str, Any]) -> None:
         (init_wandb_logger if self._capabilities.has_wandb_setup else original)(opt)
 
     def build_model(self, build: Callable[..., Any], opt: dict[str, Any]) -> Any:
-        """Build the model, install the safeguards and the plugin's validation loop, and try each validation set."""
+        """Build and check the model, and install the safeguards and the plugin's validation loop."""
         self._prepare(opt)
         model = _build_plain_model(build, opt)
         model.validation = partial(validate, model)
         if opt['is_train']:
             reject_misplaced_losses(opt, model)
-            _explain_first_steps(model)
-        for loader in self._val_loaders if opt.get('val') is not None else ():
-            try_validation(model, loader)
+        check_start(model, self._val_loaders if opt.get('val') is not None else {})
         if self._training:
-            self._training.attach(model, self._val_loaders)
+            self._training.attach(model, list(self._val_loaders.values()))
         elif opt['is_train'] and not opt.get('rank') and (keep_last := (opt.get('logger') or {}).get('keep_last')):
             model.save = partial(_save_and_prune, model.save, opt, int(keep_last))
         return model
@@ -275,22 +291,6 @@ class _Adapter(partial[Any]):
 def restore_functions(script: dict[str, Any]) -> None:
     """Restore a script's original functions, in case an earlier run in the same process replaced them."""
     script.update({name: each.args[0] for name, each in script.items() if isinstance(each, _Adapter)})
-
-
-def _explain_first_steps(model: Any) -> None:
-    """Explain the errors of each training step, until one has succeeded that computes the generator's losses."""
-    step, has_succeeded = model.optimize_parameters, False
-
-    def optimize_parameters(*args: Any, **kwargs: Any) -> Any:
-        nonlocal has_succeeded
-        if has_succeeded:
-            return step(*args, **kwargs)
-        with explaining_step_errors(model) as losses:
-            result = step(*args, **kwargs)
-        has_succeeded = bool(losses.keys() - {'gan_opt'})
-        return result
-
-    model.optimize_parameters = optimize_parameters
 
 
 def _save_and_prune(save: Callable[..., Any], opt: dict[str, Any], keep: int, /, *args: Any, **kwargs: Any) -> Any:

@@ -18,7 +18,7 @@ def add_parser(commands: Any) -> None:
         'check',
         help='check option files without running them',
         description='Check training and test option files. The exit code is 1 if any problems are found. A warning '
-        'reports starting weights that do not fit the training pairs.',
+        'reports weights that do not fit the network or the data.',
     )
     parser.add_argument('files', nargs='+', type=Path, metavar='FILE', help='YAML option files to check')
     parser.add_argument(
@@ -81,15 +81,13 @@ def _dry_run_errors(document: 'Document', root: Path, warnings: list[str]) -> li
     from dlvr_plugin.options.capabilities import decide_capabilities
     from dlvr_plugin.options.find_problems import is_training
     from dlvr_plugin.options.problems import OptionsError
-    from dlvr_plugin.training.dry_run import try_run, try_training
+    from dlvr_plugin.training.dry_run import find_start_warnings
 
     try:
+        warnings += [f'{document.name}: {each}' for each in find_start_warnings(document, root)]
         if is_training(document.value):
-            warnings += [f'{document.name}: {each}' for each in try_training(document, root).warnings]
             left = decide_capabilities({**document.value, 'is_train': True}).left_to_fork
             warnings += [f'{document.name}: {key} is left to the model, whose code reads this key.' for key in left]
-        else:
-            try_run(document, root)
     except OptionsError as error:
         keys = [each.key for each in error.problems]
         if not keys or not all(str(key[-1]).startswith('pretrain_network') for key in keys):

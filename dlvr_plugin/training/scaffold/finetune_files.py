@@ -11,6 +11,7 @@ import yaml
 from dlvr_plugin.archs import NetworkSpec
 from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.evaluation.start.starting_point import is_gan_model
 from dlvr_plugin.inference.loading import LoadedGenerator
 from dlvr_plugin.training.scaffold.advice import GAN_LR, LOSS_ITERS, has_separate_recurrence, is_stateless_ovd
 from dlvr_plugin.training.scaffold.dataset_sections import VALIDATION_FRAMES, quoted_path
@@ -21,9 +22,8 @@ from dlvr_plugin.training.scaffold.option_files import (
     fill_in_learned_loss,
     values_of_clips,
 )
-from dlvr_plugin.training.starting_point import is_gan_model
-from dlvr_plugin.weights.checkpoint import key_to_restore_with, read_checkpoint
-from dlvr_plugin.weights.mmagic_format import from_mmagic
+from dlvr_plugin.weights.checkpoint import key_to_restore_with, read_checkpoint, with_free_center
+from dlvr_plugin.weights.foreign_names import with_basicsr_names
 from dlvr_plugin.weights.model_zoo import portable_path
 
 FILES = ('1_discriminative_space.yml', '2_test.yml')
@@ -99,11 +99,11 @@ def make_finetuning(
     total, first = length.alone + length.together, '1_learned_loss.yml' if uses_loss else FILES[0]
     step = math.lcm(16, scale * spec.multiple)
     smallest = -(-max(32, scale * spec.padded(1)) // step) * step
-    network = generator.description['network']
+    network = with_free_center(generator.description['network'])
     if is_frozen := bool(clips.method) and has_separate_recurrence(spec):  # the checkpoint contains all subnetworks
         network = {key: value for key, value in network.items() if key not in ('spynet_path', 'edvr_path')}
     content = read_checkpoint(weights)
-    content = from_mmagic(content, generator.net.state_dict()) or content
+    content = with_basicsr_names(content, generator.net.state_dict()) or content
     samples = _values_of(spec, length.num_frame, uses_loss=uses_loss or has_images)
     num_frame, is_stateless = int(samples['num_frame']), is_stateless_ovd(generator)
     values = {
@@ -155,7 +155,7 @@ def _choose_lr(clips: Clips, weights: Path, arch: str) -> str:
 
 def _values_of(spec: NetworkSpec, clip_frames: int, *, uses_loss: bool) -> dict[str, str]:
     """Return the template variables that depend on the network: the BasicSR model type and the frame counts."""
-    model = 'EDVRModel' if uses_loss and spec.arch == 'EDVR' else 'VideoBaseModel'
+    model = 'EDVRModel' if spec.arch == 'EDVR' else 'VideoBaseModel'
     frames = test_frames = spec.num_frame or 1
     if spec.takes == 'frame':
         model, frames = 'SRModel', 1 if uses_loss else _FRAMES_OF_IMAGES

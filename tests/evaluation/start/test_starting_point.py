@@ -10,8 +10,8 @@ import skimage.data
 import torch
 from basicsr.archs import build_network
 
+from dlvr_plugin.evaluation.start.starting_point import check_starting_point
 from dlvr_plugin.options.loss_checks import find_drowned_losses
-from dlvr_plugin.training.starting_point import check_starting_point
 from tests.command_line import dlvr
 from tests.helpers import read_options
 
@@ -92,7 +92,7 @@ def test_held_out_clip_has_detail_and_motion(host_log):
 
 
 def test_default_depth_of_basicvsr_is_kept(monkeypatch):
-    monkeypatch.setattr('dlvr_plugin.training.starting_point._NUM_PAIRS', 1)
+    monkeypatch.setattr('dlvr_plugin.evaluation.start.pairs._NUM_PAIRS', 1)
     network = {'type': 'BasicVSR', 'num_feat': 4}
     torch.save({'params': build_network(network).state_dict(), 'description': {'network': network}}, 'net.pth')
     assert dlvr('options new o --gt gt --finetune net.pth --method paper --degradation BI') == 0

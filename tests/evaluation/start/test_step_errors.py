@@ -7,7 +7,7 @@ import torch
 from torch import nn
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.training.step_errors import explaining_step_errors
+from dlvr_plugin.evaluation.start.step_errors import explaining_step_errors
 
 
 @pytest.mark.parametrize(

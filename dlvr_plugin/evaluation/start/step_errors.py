@@ -1,22 +1,29 @@
 """Traces a failed training step back to the option that caused it."""
 
+import math
 import re
+import traceback
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
-from typing import Any
+from typing import Any, TypeGuard
 
 import torch
 from basicsr.models.base_model import BaseModel
 from torch import nn
 
-from dlvr_plugin.core.errors import InvalidValueError, UserError
+from dlvr_plugin.core.errors import InvalidValueError, UserError, with_causes
+from dlvr_plugin.core.system import is_out_of_memory
+from dlvr_plugin.evaluation.start.network_fit import describe_output, explain_by_spec, explain_by_trial
 from dlvr_plugin.losses.target_windows import is_window_of
 from dlvr_plugin.method._runtime.scalar_loss import ScalarLoss
 from dlvr_plugin.options.problems import value_at
 from dlvr_plugin.weights.held_losses import LOSS_OPTIONS
 
 _NOT_SCALAR = 'train.{0} must return a scalar. Set train.{0}.reduction to mean, or choose another type.'
+_USE_CENTER_FRAMES = (
+    'Use a dataset that returns only the center frame, such as REDSDataset, or ClipDataset with gt_frames: middle.'
+)
 
 
 @contextmanager
@@ -34,12 +41,15 @@ def explaining_step_errors(model: BaseModel) -> Iterator[dict[str, Any]]:
     try:
         yield results
     except UserError as error:
+        if isinstance(error, InvalidValueError) and (problem := _explain_misfit(model, error)):
+            raise InvalidValueError(problem) from error
         if 'shape' in str(error) and (problem := explain_shapes(model)):  # a loss has rejected its inputs
             raise InvalidValueError(f'{error} {problem}') from error
         raise
     except Exception as error:
         text = str(error)
-        if problem := _explain_results(results, text) or explain_shapes(model) or _explain_error(model, text):
+        problem = _explain_results(results, text) or _explain_misfit(model, error) or _explain_windows(model, error)
+        if problem := problem or _explain_error(model, text):
             raise InvalidValueError(problem) from error
         raise
     else:
@@ -51,6 +61,50 @@ def explaining_step_errors(model: BaseModel) -> Iterator[dict[str, Any]]:
     finally:
         for handle in handles:
             handle.remove()
+
+
+def may_be_misfit(model: Any, error: Exception) -> bool:
+    """Return True if an error comes from the generator, or mentions the shape of a tensor."""
+    is_about_shapes = re.search(r'shape|size|channel|dimension|num_frame', str(error), re.IGNORECASE)
+    return not is_out_of_memory(error) and (_failed_part(model, error).startswith('net_g') or bool(is_about_shapes))
+
+
+def _failed_part(model: Any, error: BaseException) -> str:
+    """Return the attribute of the model's network or loss in which an error was raised, or ''."""
+    parts = {id(each): name for name, each in vars(model).items() if isinstance(each, nn.Module)}
+    frames = (frame for cause in with_causes(error) for frame, _ in traceback.walk_tb(cause.__traceback__))
+    return next(filter(None, (parts.get(id(frame.f_locals.get('self'))) for frame in frames)), '')
+
+
+def _explain_misfit(model: Any, error: Exception) -> str | None:
+    """Return how the generator differs from the batch in frames, channels or size, or None if that is unknown."""
+    net, lq, output, gt = (vars(model).get(name) for name in ('net_g', 'lq', 'output', 'gt'))
+    if not (isinstance(net, nn.Module) and _are_frames(lq) and may_be_misfit(model, error)):
+        return None
+    with suppress(Exception):  # a failed explanation must not hide the error
+        if problem := explain_by_spec(model.opt, 'train', lq.shape):
+            return problem
+        if _failed_part(model, error) == 'net_g':
+            is_explained = isinstance(error, UserError)  # as by a model with a loss network
+            return None if is_explained else explain_by_trial(model.opt, 'train', model.get_bare_model(net), lq, None)
+        if _are_frames(output) and _are_frames(gt):
+            return describe_output(model.opt, 'train', lq.shape, output.shape, gt.shape)
+    return None
+
+
+def _are_frames(value: Any) -> TypeGuard[torch.Tensor]:
+    return torch.is_tensor(value) and value.dim() in (4, 5)
+
+
+def _explain_windows(model: Any, error: Exception) -> str | None:
+    """Blame the ground-truth frames of the dataset only if the part that has failed has received them."""
+    part, output, gt = _failed_part(model, error), vars(model).get('output'), vars(model).get('gt')
+    if part == 'net_d' and _are_frames(output) and _are_frames(gt) and is_window_of(output, gt):
+        return (
+            f'network_d takes single frames, but datasets.train returns windows of {gt.shape[1]} ground-truth frames. '
+            f'{_USE_CENTER_FRAMES}'
+        )
+    return None if part.startswith('net_') else explain_shapes(model)
 
 
 def _explain_results(results: Mapping[str, Any], error: str) -> str | None:
@@ -115,11 +169,17 @@ def _explain_error(model: BaseModel, error: str) -> str | None:
 def explain_shapes(model: BaseModel) -> str | None:
     """Return an error message if a loss compares single frames with clips, or None otherwise."""
     output, gt = (vars(model).get(name) for name in ('output', 'gt'))
-    if not (torch.is_tensor(output) and torch.is_tensor(gt)) or {output.dim(), gt.dim()} != {4, 5}:
+    if not (_are_frames(output) and _are_frames(gt)) or output.shape[1:-3] == gt.shape[1:-3]:
         return None
-    if is_window_of(output, gt) and _losses_of(model):
-        losses = _losses_of(model).items()
-        return next((_describe_broadcast(name, loss, gt) for name, loss in losses if not _accepts_windows(loss)), None)
+    losses = {name: loss for name, loss in _losses_of(model).items() if name != 'gan_opt'}
+    has_time_axis = output.shape[1:-3] == (1,)
+    if losses and (is_window_of(output, gt) or has_time_axis):
+        others = (
+            _describe_broadcast(name, loss, output, gt) for name, loss in losses.items() if not _accepts_windows(loss)
+        )
+        return next(others, None)
+    if output.dim() == gt.dim():  # a custom model may select the frames itself
+        return None
     frames, names = ('the center frame', 'middle') if output.dim() == 4 else ('all frames', 'all')
     return (
         f'datasets.train must return the ground truth for {frames} to match the output of network_g: expected '
@@ -127,23 +187,30 @@ def explain_shapes(model: BaseModel) -> str | None:
     )
 
 
-def report_broadcasts(model: BaseModel, report: Callable[[str], object]) -> None:
-    """Pass a warning to ``report`` if the first call of a loss compares one frame with a whole window.
+def report_broadcasts(
+    model: BaseModel, report: Callable[[str], object], report_other: Callable[[str], object] | None = None
+) -> None:
+    """Report a loss whose first call succeeds only by broadcasting, and therefore compares the wrong values.
 
-    With a batch of one, or of as many samples as frames, such a call succeeds and trains toward blurred frames. A loss
-    that selects the center frame is reported only if the generator restores another frame.
+    Args:
+        model: A BasicSR model.
+        report: Receives the warning for one frame (B, C, H, W) and a whole window, which trains toward blurred frames.
+        report_other: Receives the warning for any other difference in shape. The default is ``report``.
     """
     handles: dict[str, Any] = {}
 
     def check(name: str, loss: nn.Module, inputs: tuple[Any, ...], result: Any) -> None:
         handles[name].remove()
-        if len(inputs) < 2 or not all(map(torch.is_tensor, inputs[:2])) or not is_window_of(*inputs[:2]):
+        if len(inputs) < 2 or not all(map(_are_frames, inputs[:2])) or _accepts_windows(loss):
             return
-        index, length = (value_at(model.opt, ('network_g', key)) for key in ('center_frame_idx', 'num_frame'))
-        if not _accepts_windows(loss):
-            report(_describe_broadcast(name, loss, inputs[1]))
-        elif index not in (None, (length or inputs[1].shape[1]) // 2):
-            report(f'network_g.center_frame_idx is {index}, but train.{name} uses the center frame. Set it to ~.')
+        output, gt = inputs[:2]
+        sides = list(zip(output.shape[::-1], gt.shape[::-1], strict=False))
+        if output.dim() == 4 and is_window_of(output, gt):
+            report(_describe_broadcast(name, loss, output, gt))
+        elif all(a == b or 1 in (a, b) for a, b in sides):
+            compared = math.prod(torch.broadcast_shapes(output.shape, gt.shape))
+            if compared > min(output.numel(), gt.numel()):
+                (report_other or report)(_describe_broadcast(name, loss, output, gt))
 
     for name, loss in _losses_of(model).items():
         handles[name] = loss.register_forward_hook(partial(check, name))
@@ -159,13 +226,26 @@ def _accepts_windows(loss: nn.Module) -> bool:
     return bool(vars(owner).get('accepts_windows'))
 
 
-def _describe_broadcast(name: str, loss: nn.Module, gt: torch.Tensor) -> str:
+def _describe_broadcast(name: str, loss: nn.Module, output: torch.Tensor, gt: torch.Tensor) -> str:
+    start = f'train.{name}: {type(loss).__name__} gets'
+    if not is_window_of(output, gt) or gt.shape[1] == 1:
+        if output.shape[-3:] != gt.shape[-3:]:
+            fix = 'Give network_g the output channels of the ground truth, for example with num_out_ch.'
+        elif output.shape[1:-3] == (1,):
+            fix = 'Remove the time axis from the output of network_g, or use HuberLoss, which accepts it.'
+        else:
+            fix = 'Use a dataset with the ground truth of all restored frames, such as ClipDataset with gt_frames: all.'
+        return (
+            f'{start} an output {tuple(output.shape)} and ground truth {tuple(gt.shape)}, so it would broadcast and '
+            f'compare the wrong values. {fix}'
+        )
     other = ' To keep the window for the relation loss, use HuberLoss, which selects the center frame.'
     other *= name == 'pixel_opt'
     if not type(loss).__module__.startswith(('basicsr.', 'dlvr_plugin.')):
         other += ' If this loss selects the center frame itself, set accepts_windows = True in its class.'
+    if output.dim() == 5:
+        other += ' With other losses, also remove the time axis from the output of network_g.'
     return (
-        f'train.{name}: {type(loss).__name__} gets one restored frame and a window of {gt.shape[1]} ground-truth '
-        'frames, so it would broadcast over the window and compare the wrong frames. Use a dataset that returns only '
-        f'the center frame, such as REDSDataset, or ClipDataset with gt_frames: middle.{other}'
+        f'{start} one restored frame and a window of {gt.shape[1]} ground-truth frames, so it would broadcast over the '
+        f'window and compare the wrong frames. {_USE_CENTER_FRAMES}{other}'
     )
