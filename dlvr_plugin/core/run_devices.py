@@ -32,12 +32,13 @@ def gpus_of_run() -> int:
     return 0 if _requests[-1] == 0 else count_usable_gpus()
 
 
-def resolve_devices(opt: dict[str, Any], wanted: object) -> list[str]:
+def resolve_devices(opt: dict[str, Any], wanted: object, *, checks: bool = True) -> list[str]:
     """Resolve ``num_gpu: auto``, switch off the GPU options of the datasets on a CPU, and return the warnings.
 
     Args:
         opt: The parsed options, in which BasicSR may have replaced auto with the number of installed GPUs.
         wanted: ``num_gpu`` as the user wrote it, or None if that is unknown.
+        checks: Whether to also call ``check_devices`` for an explicit number.
 
     Raises:
         InvalidValueError: The options request GPUs that are installed, but not usable.
@@ -48,11 +49,8 @@ def resolve_devices(opt: dict[str, Any], wanted: object) -> list[str]:
         count, problem = count_usable_gpus(), unused_gpu_problem()
         opt['num_gpu'] = min(count, 1) if problem else count  # DataParallel would use all visible GPUs
         warnings += [f'{"Not all GPUs are usable" if count else "Running on the CPU"}. {problem}'] * bool(problem)
-    elif num_gpu and (problem := unused_gpu_problem()):
-        count = count_usable_gpus()
-        if not (count and (num_gpu == 1 or opt.get('dist'))):
-            cause = 'DataParallel would include an unusable GPU' if count else 'no GPU is usable. For the CPU, set 0'
-            raise InvalidValueError(f'num_gpu is {num_gpu}, but {cause}. {problem}')
+    elif checks:
+        check_devices(opt)
     for phase, dataset in (opt.get('datasets') or {}).items() if opt.get('num_gpu') == 0 else ():
         if dataset.get('pin_memory'):
             dataset['pin_memory'] = False
@@ -60,6 +58,15 @@ def resolve_devices(opt: dict[str, Any], wanted: object) -> list[str]:
             dataset['prefetch_mode'] = None
             warnings.append(f'Ignoring datasets.{phase}.prefetch_mode: cuda, because this run is on the CPU.')
     return warnings
+
+
+def check_devices(opt: Mapping[str, Any]) -> None:
+    """Raise InvalidValueError if ``num_gpu`` requests GPUs that are not usable. This starts the CUDA driver."""
+    if (num_gpu := opt.get('num_gpu')) and (problem := unused_gpu_problem()):
+        count = count_usable_gpus()
+        if not (count and (num_gpu == 1 or opt.get('dist'))):
+            cause = 'DataParallel would include an unusable GPU' if count else 'no GPU is usable. For the CPU, set 0'
+            raise InvalidValueError(f'num_gpu is {num_gpu}, but {cause}. {problem}')
 
 
 def describe_devices(opt: Mapping[str, Any], accum_iter: int = 1) -> str:

@@ -29,8 +29,8 @@ from dlvr_plugin.weights.training_state import add_validation, remove_old_states
 Data = TypeVar('Data')
 
 DIVERGENCE_ADVICE = (
-    'The update was not applied, and the checkpoints are intact. Reduce the learning rates, set train.grad_clip_g and '
-    'train.grad_clip_t, or inspect these samples. Then resume with --auto_resume, which applies your changes.'
+    'This iteration was not saved, and the checkpoints are intact. Reduce the learning rates, set train.grad_clip_g '
+    'and train.grad_clip_t, or inspect these samples. Then resume with --auto_resume, which applies your changes.'
 )
 
 
@@ -85,6 +85,11 @@ class Safeguards:
             max_offset=options.divergence.max_offset,
             scalers=self.precision.scalers,
         )
+        if name := self.updates.tensors.corrupt_at_start:
+            self.logger.warning(
+                f'{name} is NaN or infinite in the loaded weights, so that network fails in evaluation mode. Start '
+                'from an earlier checkpoint.'
+            )
         self.naming_operators = OperatorWatch(model).naming if model.opt.get('deterministic') else nullcontext
         model.run_state, self._saved_rates = self._run_state, self._rates()
 
@@ -193,6 +198,7 @@ class Safeguards:
     @contextmanager
     def validating(self) -> Iterator[None]:
         """Validate in float32, and save the run if the validation stops or fails."""
+        self._check_tensors()  # val.keep_best saves the generator
         try:
             with self.precision.suspended(), self.naming_operators():
                 yield
@@ -220,7 +226,12 @@ class Safeguards:
                 add_validation(self.model.opt, self.model, done)
 
     def save(self, epoch: int | None = None, *, is_spare: bool = False) -> Any:
-        """Save the last iteration, and remove outdated checkpoints. The next save removes a spare checkpoint."""
+        """Save the last iteration, and remove outdated checkpoints. The next save removes a spare checkpoint.
+
+        Raises:
+            DivergenceError: If a tensor of a network has become NaN or infinite. No file is written or removed.
+        """
+        self._check_tensors()
         self._flush_log()
         done, opt = self.position.current_iter, self.model.opt
         last_spare, self.position.spare = self.position.spare, done if is_spare else 0
@@ -249,6 +260,11 @@ class Safeguards:
         self.save_if_needed()
         gather(None)  # a launcher may kill the saving process when another one exits
         self.logger.warning(f'Stopped and saved at iteration {self.position.current_iter}. Resume with --auto_resume.')
+
+    def _check_tensors(self) -> None:
+        """Also cover the updates that bypass the guard, such as those of a model's own gradient scaler."""
+        if name := self.updates.tensors.find_problem():
+            raise DivergenceError(f'{name} has become NaN or infinite')
 
     def _flush_log(self) -> None:
         if self.tb_logger is not None:

@@ -17,6 +17,7 @@ from dlvr_plugin.core.basicsr_api import from_basicsr, get_logger
 from dlvr_plugin.core.errors import DivergenceError
 from dlvr_plugin.core.versions import GradScaler, clip_gradients, private, total_norm
 from dlvr_plugin.ops.offset_warning import LARGE_OFFSET, warn_of_large_offset
+from dlvr_plugin.training.finite_tensors import FiniteTensors
 from dlvr_plugin.training.protocols import HasAverage, HasOwnLosses, WatchesOffsets, networks_of, optimizers_of
 
 DCNv2Pack = from_basicsr('archs.arch_util', 'DCNv2Pack')
@@ -91,11 +92,12 @@ class GuardedUpdates:
         grad_norms: Gradient norms before clipping for the optimizers that stepped in this iteration, keyed by suffix.
         offset: Largest mean absolute offset in pixels before this iteration's generator update. It is None if there
             are no deformable convolutions or the generator was not updated.
-        stops_on_losses: If False, a loss that is not finite causes only a warning, as long as the gradients are finite.
+        stops_on_losses: If False, a loss that is not finite causes only a warning, as long as the networks stay finite.
+        tensors: Finds the networks' tensors that are no longer finite.
 
     Raises:
-        DivergenceError: During the model's training step, if a loss or gradient is not finite or the offsets exceed
-            ``max_offset``.
+        DivergenceError: During the model's training step, if a loss, gradient or running statistic is not finite, or
+            the offsets exceed ``max_offset``.
     """
 
     def __init__(
@@ -115,7 +117,7 @@ class GuardedUpdates:
         self._batch = 0
         self._asked: dict[str, set[int]] = {}  # the batches that called step, by letter
         self._late_steps: dict[str, Callable[[], None]] = {}  # steps requested before, but not in, the last batch
-        self._dcns = self._watch_offsets()
+        self._dcns, self.tensors = self._watch_offsets(), FiniteTensors(model)
         for name, criterion in vars(model).items():
             if name.startswith('cri_') and isinstance(criterion, nn.Module):
                 criterion.register_forward_hook(self._remember_loss)
@@ -245,11 +247,11 @@ class GuardedUpdates:
     def _check(self, letter: str, norm: Tensor, scaler: GradScaler | None) -> None:
         """Raise DivergenceError on all ranks if training has diverged on any rank.
 
-        Training has diverged if a loss or gradient is not finite, or if deformable convolution offsets exceed the
-        limit.
+        Training has diverged if a loss, gradient or running statistic is not finite, or if deformable convolution
+        offsets exceed the limit.
         """
         losses = torch.stack([*self._losses, *self._losses_of_model(), norm.new_zeros(())])
-        problems = [~losses.isfinite().all(), ~norm.isfinite()]
+        problems = [~losses.isfinite().all(), ~norm.isfinite(), self.tensors.has_bad_statistics().to(norm.device)]
         if letter == 'g' and self._dcns:
             self.offset = torch.stack([dcn.largest_offset for dcn in self._dcns]).max()
             for dcn in self._dcns:
@@ -260,31 +262,38 @@ class GuardedUpdates:
         found = torch.stack(problems).to(norm.dtype)
         if dist.is_initialized():
             dist.all_reduce(found, dist.ReduceOp.MAX)
-        bad_loss, bad_gradient, large_offset, bad_offset, *_ = (value > 0 for value in (*found.tolist(), 0, 0))
+        bad_loss, bad_gradient, bad_statistics, large_offset, bad_offset, *_ = map(bool, (*found.tolist(), 0, 0))
         if large_offset and self.offset is not None:
             warn_of_large_offset(self.offset.item())
         is_overflow = bad_gradient and scaler is not None and scaler.get_scale() >= 1
-        if bad_loss and not self.stops_on_losses and (is_overflow or not bad_gradient):
+        if bad_loss and not (self.stops_on_losses or bad_statistics) and (is_overflow or not bad_gradient):
             bad_loss = False
             self._warn_of_dropped_loss()
-        if is_overflow and not bad_loss:
+        if is_overflow and not (bad_loss or bad_statistics):
             return  # the loss scale overflowed fp16, and the scaler will reduce it
-        if bad_loss or bad_gradient:
-            what = (
-                'a loss is NaN or infinite before the update of {}'
-                if bad_loss
-                else 'the gradient of {} is NaN or infinite'
-            )
-            raise DivergenceError(what.format(f'net_{letter}'))
+        if bad_loss or bad_gradient or bad_statistics:
+            raise DivergenceError(self._describe(letter, bad_loss=bad_loss, bad_statistics=bad_statistics))
         if bad_offset:
             raise DivergenceError(
                 f'the mean offset of a deformable convolution reached {self.offset:.0f} pixels, which exceeds '
                 f'train.divergence.max_offset ({self.max_offset:g})'
             )
 
+    def _describe(self, letter: str, *, bad_loss: bool, bad_statistics: bool) -> str:
+        if bad_loss:
+            problem = f'a loss is NaN or infinite before the update of net_{letter}'
+        elif bad_statistics:
+            problem = f'{self.tensors.find_problem() or "a running statistic in another process"} is NaN or infinite'
+        else:
+            return f'the gradient of net_{letter} is NaN or infinite'
+        return problem + '. If float16 has overflowed, set train.amp: bf16' * bool(self.scalers)
+
     def _warn_of_dropped_loss(self) -> None:
         if not self._has_warned:
-            get_logger().warning('A loss is NaN or infinite. Training continues as long as the gradients are finite.')
+            get_logger().warning(
+                'A loss is NaN or infinite. Training continues as long as the networks stay finite, and with fp16, it '
+                'skips the updates whose gradients are not finite.'
+            )
         self._has_warned = True
 
     def _losses_of_model(self) -> list[Tensor]:

@@ -97,14 +97,14 @@ class GuardedTraining:
         return prefetcher
 
     def _read(self, load: Callable[[], Any]) -> Any:
-        with _exiting_on_stop():
+        with self._reporting_stops():
             self._batch = self._guards.read(load)
         return self._batch
 
     def _start_iteration(self, update_learning_rate: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
         if self._is_stepping or args[:1] != (self._position.current_iter + 1,):  # the model's own call
             return update_learning_rate(*args, **kwargs)
-        with _exiting_on_stop():
+        with self._reporting_stops():
             self._guards.stop_if_asked()
         for loader in self._val_loaders if self._guards.is_validation_due else ():
             self._validate(loader, self._position.current_iter, self._tb_logger, self._opt['val']['save_img'])
@@ -118,25 +118,38 @@ class GuardedTraining:
             return optimize_parameters(*args, **kwargs)
         self._is_stepping = True
         try:
-            with self._step:
+            with self._reporting_stops(), self._step:
                 return optimize_parameters(*args, **kwargs)
-        except DivergenceError as error:
-            raise DivergenceError(f'{self._guards.describe_divergence(error)} {DIVERGENCE_ADVICE}') from error
         finally:
             self._is_stepping = False
 
     def _save(self, save: Callable[..., Any], epoch: Any, current_iter: Any) -> Any:
-        if current_iter == self._position.current_iter:
-            return self._guards.save(epoch)
-        if current_iter == -1 and self._position.current_iter >= self._options.total_iter:
-            self._guards.save_if_needed()  # so that the run can be extended
+        with self._reporting_stops():
+            if current_iter == self._position.current_iter:
+                return self._guards.save(epoch)
+            if current_iter == -1 and self._position.current_iter >= self._options.total_iter:
+                self._guards.save_if_needed()  # so that the run can be extended
         return save(epoch, current_iter)
 
     def _validate(self, loader: Any, current_iter: int, tb_logger: Any, save_img: bool = False) -> None:
-        with _exiting_on_stop(), self._guards.validating():
+        with self._reporting_stops(), self._guards.validating():
             validate(self._guards.model, loader, current_iter, tb_logger, save_img, self._guards.stop_request)
         if loader in self._val_loaders[-1:]:
             self._guards.record_validation()
+
+    @contextmanager
+    def _reporting_stops(self) -> Iterator[None]:
+        """Describe a divergence, and after a signal, end the script with the exit code of ``dlvr train``."""
+        try:
+            yield
+        except DivergenceError as error:
+            if isinstance(error.__cause__, DivergenceError):  # a model has saved or validated within its step
+                raise
+            raise DivergenceError(f'{self._guards.describe_divergence(error)} {DIVERGENCE_ADVICE}') from error
+        except StopRequested as stop:
+            if dist.is_initialized():
+                dist.destroy_process_group()
+            raise SystemExit(stop.exit_code) from None
 
 
 def _unless_extended(guarded: Callable[..., Any], original: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
@@ -146,14 +159,3 @@ def _unless_extended(guarded: Callable[..., Any], original: Callable[..., Any], 
     except TypeError:
         return original(*args, **kwargs)
     return guarded(*args, **kwargs)
-
-
-@contextmanager
-def _exiting_on_stop() -> Iterator[None]:
-    """End the script without a traceback, with the exit code of ``dlvr train``."""
-    try:
-        yield
-    except StopRequested as stop:
-        if dist.is_initialized():
-            dist.destroy_process_group()
-        raise SystemExit(stop.exit_code) from None

@@ -49,7 +49,7 @@ from dlvr_plugin.core.basicsr_api import get_logger, hash_source, source_of
 from dlvr_plugin.core.command import explain_environment, report_error
 from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.log import open_script_log
-from dlvr_plugin.core.run_devices import describe_devices, requesting_gpus, resolve_devices
+from dlvr_plugin.core.run_devices import check_devices, describe_devices, requesting_gpus, resolve_devices
 from dlvr_plugin.core.run_resources import RUN_RESOURCES, close_with_caller
 from dlvr_plugin.core.system import LESS_MEMORY, is_out_of_memory
 from dlvr_plugin.core.user_modules import load_user_classes
@@ -62,6 +62,7 @@ from dlvr_plugin.options.capabilities import Capabilities, capabilities_of, deci
 from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
 from dlvr_plugin.options.output_paths import resolve_output_paths
 from dlvr_plugin.training.determinism import chosen_algorithms
+from dlvr_plugin.training.finite_tensors import FiniteTensors
 from dlvr_plugin.training.freezing import finish_freezing
 from dlvr_plugin.training.progress import init_wandb_logger
 from dlvr_plugin.weights.held_losses import log_recipes
@@ -105,7 +106,7 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
     if rest:
         read_forced_sections(opt, forced := getattr(rest[0], 'force_yml', None) or [])
         apply_given_root(opt, rest[0].opt, forced)
-    warnings = resolve_devices(opt, num_gpu)
+    warnings = resolve_devices(opt, num_gpu, checks=False)
     RUN_RESOURCES.enter_context(requesting_gpus(opt.get('num_gpu')))
     load_user_classes(opt.get('imports') or ())
     capabilities = RUN_RESOURCES.enter_context(_inspect_script(opt, pipeline).in_effect())
@@ -163,6 +164,7 @@ def _choose_default_weights(opt: dict[str, Any]) -> None:
 
 def _build_plain_model(build: Callable[..., Any], opt: dict[str, Any]) -> Any:
     """Build the model as the script would. Even a file without the plugin's classes may hold a self-training loss."""
+    check_devices(opt)  # only now, because a script may set CUDA_VISIBLE_DEVICES after parsing its options
     get_logger().info(describe_devices(opt))
     log_skipped()
     warn_of_wrong_arguments(opt)
@@ -261,7 +263,7 @@ class _ScriptRun(_PlainRun):
         if self._training:
             self._training.attach(model, list(self._val_loaders.values()))
         elif opt['is_train'] and not opt.get('rank') and (keep_last := (opt.get('logger') or {}).get('keep_last')):
-            model.save = partial(_save_and_prune, model.save, opt, int(keep_last))
+            model.save = partial(_save_and_prune, model.save, opt, int(keep_last), FiniteTensors(model))
         return model
 
     def _prepare(self, opt: dict[str, Any]) -> None:
@@ -293,9 +295,14 @@ def restore_functions(script: dict[str, Any]) -> None:
     script.update({name: each.args[0] for name, each in script.items() if isinstance(each, _Adapter)})
 
 
-def _save_and_prune(save: Callable[..., Any], opt: dict[str, Any], keep: int, /, *args: Any, **kwargs: Any) -> Any:
+def _save_and_prune(
+    save: Callable[..., Any], opt: dict[str, Any], keep: int, tensors: FiniteTensors, /, *args: Any, **kwargs: Any
+) -> Any:
     result = save(*args, **kwargs)
-    remove_old_states(opt, keep)
+    if name := tensors.find_problem():
+        get_logger().warning(f'{name} has become NaN or infinite, so logger.keep_last removes no earlier checkpoint.')
+    else:
+        remove_old_states(opt, keep)
     return result
 
 
