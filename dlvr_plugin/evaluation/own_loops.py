@@ -6,6 +6,7 @@ and handles metrics and image saving itself.
 """
 
 from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 
 from torch import Tensor
@@ -75,12 +76,10 @@ def restore_with_own_loop(model: Any, dataset: Any, batch: dict[str, Any]) -> di
         return {name: value.clone() for name, value in found[-1].items()}  # tensor2img clamps in place
 
     model.opt = {**opt, 'dist': False, 'val': {'suffix': None, **opt['val'], 'metrics': None, 'pbar': False}}
-    model.get_current_visuals, rates = (
-        record,
-        [(group, group.get('lr')) for each in model.optimizers for group in each.param_groups],
-    )
+    model.get_current_visuals = record
     try:
-        type(model).validation(model, _OneSample(dataset, batch), 0, None, False)
+        with _schedules_kept(model):
+            type(model).validation(model, _OneSample(dataset, batch), 0, None, False)
     except AttributeError as error:
         if 'metric_results' not in str(error):
             raise
@@ -88,7 +87,6 @@ def restore_with_own_loop(model: Any, dataset: Any, batch: dict[str, Any]) -> di
     finally:
         model.opt = opt
         del model.get_current_visuals
-    _undo_rate_changes(model, rates)
     if len(found) != 1 or 'result' not in found[0]:
         raise InvalidValueError(
             f'The model {_name(model)} has a custom validation loop that does not return its output through '
@@ -105,12 +103,41 @@ def _describe_conflict(model: Any, action: str) -> str:
     )
 
 
-def _undo_rate_changes(model: Any, rates: list[tuple[dict[str, Any], Any]]) -> None:
-    for group, rate in rates:
-        if group.get('lr') != rate:
+@contextmanager
+def _schedules_kept(model: Any) -> Iterator[None]:
+    """Undo changes to the optimizers' settings and the schedulers, which would otherwise add up over the frames."""
+    places = [group for each in model.optimizers for group in each.param_groups]
+    schedulers = list(model.schedulers)
+    for each in schedulers:  # SequentialLR and ChainedScheduler contain further schedulers
+        schedulers += [inner for inner in getattr(each, '_schedulers', ()) if inner not in schedulers]
+    places += map(vars, schedulers)
+    before = list(map(_copied, places))
+    try:
+        yield
+    finally:
+        for place, saved in zip(places, before, strict=True):
+            if _is_same(place, saved):
+                continue
             if not hasattr(model, '_dlvr_keeps_rates'):
                 get_logger().warning(f'{_describe_conflict(model, "changes the learning rate")} Ignoring the change.')
-            group['lr'], model._dlvr_keeps_rates = rate, True
+            model._dlvr_keeps_rates = True
+            place.clear()
+            place.update(saved)
+
+
+def _copied(value: Any) -> Any:
+    """Copy nested lists and dicts. Parameters, optimizers and functions must keep their identity."""
+    if type(value) is dict:
+        return {key: _copied(each) for key, each in value.items()}
+    return list(map(_copied, value)) if type(value) is list else value
+
+
+def _is_same(value: Any, copied: Any) -> bool:
+    if type(value) is type(copied) is dict:
+        return value.keys() == copied.keys() and all(_is_same(each, copied[key]) for key, each in value.items())
+    if type(value) is type(copied) is list:
+        return len(value) == len(copied) and all(map(_is_same, value, copied))
+    return value is copied or (isinstance(value, (int, float)) and value == copied)
 
 
 def _name(model: Any) -> str:
