@@ -30,6 +30,8 @@ from dlvr_plugin.training.optimizer_setups import (
 from dlvr_plugin.training.resume import advance_schedules, check_optimizers
 
 _RATES = {'lr', 'initial_lr'}
+# An optimizer's constructor derives other state from these, such as whether it unscales its own gradients.
+_IMPLEMENTATION = {'fused', 'foreach', 'capturable'}
 _NOT_OF_OPTIMIZERS = re.compile(r'(?!train\.)|train\.(total_iter|ema_decay|\w+_opt\.\w*weight)$')
 _SHIFTS_SCHEDULE = {'train.warmup_iter', 'train.init_t_iters'}
 
@@ -197,6 +199,7 @@ def _adapt(
 ) -> Any:
     """Return a state dict for ``optimizer``. ``names`` has the saved tensors, or is None to keep their positions."""
     groups, moments = [dict(each) for each in saved['param_groups']], saved['state']
+    settings = settings | _IMPLEMENTATION
     for group, new in zip(groups, optimizer.param_groups, strict=False):
         group.update({key: new[key] for key in new.keys() - TENSOR_KEYS if key in settings or key not in group})
     if names is None:
