@@ -16,8 +16,10 @@ def hash_syntax(source: str) -> str:
 
 
 @functools.lru_cache(maxsize=1024)
-def keys_read_in(source: str) -> frozenset[str]:
+def keys_read_in(source: str, modules: frozenset[str] = frozenset()) -> frozenset[str]:
     """Return the strings and attributes with which code can look up an option. Keys that it only writes are excluded.
+
+    So are the attributes of modules, such as ``torch.channels_last``. ``modules`` has those imported outside the code.
 
     >>> sorted(keys_read_in("log['a'] = opt.get('c')  # opt['d']"))
     ['c']
@@ -36,7 +38,9 @@ def keys_read_in(source: str) -> frozenset[str]:
     values = (node.value for node in nodes if isinstance(node, ast.Constant) and node not in ignored)
     # As in cfg.freeze_g. A single word would also match modules, such as torch.amp.
     fields = [node for node in nodes if isinstance(node, ast.Attribute) and '_' in node.attr and node not in ignored]
-    names = (node.attr for node in fields if getattr(node.value, 'id', '') != 'self')
+    imported = (each.asname or each.name for node in nodes if isinstance(node, ast.Import) for each in node.names)
+    others = {'self', 'torch', *modules, *imported}
+    names = (node.attr for node in fields if getattr(node.value, 'id', '') not in others)
     return frozenset(value for value in (*values, *names) if isinstance(value, str))
 
 

@@ -1,6 +1,7 @@
 """The record of what the plugin does in a run, and what it leaves to a fork's script or a custom model."""
 
 import inspect
+import sys
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -94,7 +95,7 @@ def decide_capabilities(
     names = [opt.get(key) for key in ('model_type', 'host_model')]
     models = [model_class, *(MODEL_REGISTRY.get(name) for name in names if HAS_REGISTRIES and name in MODEL_REGISTRY)]
     classes = _classes_of(*models)
-    model_keys = frozenset(key for each in classes for source in _sources_of(each) for key in keys_read_in(source))
+    model_keys = frozenset(key for each in classes for key in _keys_read_by(each))
     loop_keys = frozenset() if script_source is None else model_keys | keys_read_in(script_source)
     applied, left = {}, []
     for key, neutral in (_LOOP_OPTIONS | _MODEL_OPTIONS).items() if opt.get('is_train') else ():
@@ -127,6 +128,12 @@ def _classes_of(*models: object) -> frozenset[type]:
 def _has_own_validation(model_class: type) -> bool:
     methods = [vars(model_class)[name] for name in _VALIDATION_METHODS if name in vars(model_class)]
     return not all(is_of_plugin(each) or hash_source(each) in _STOCK_VALIDATION for each in methods)
+
+
+def _keys_read_by(model_class: type) -> set[str]:
+    names = getattr(sys.modules.get(model_class.__module__), '__dict__', {})
+    modules = frozenset(name for name, value in names.items() if inspect.ismodule(value))
+    return {key for source in _sources_of(model_class) for key in keys_read_in(source, modules)}
 
 
 def _sources_of(model_class: type) -> list[str]:

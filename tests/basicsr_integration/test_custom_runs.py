@@ -399,3 +399,34 @@ def test_workers_end_although_the_loop_is_still_referenced(entry_point, opt, mon
     assert entry_point(opt) == 0
     assert kept
     assert set(multiprocessing.active_children()) <= before
+
+
+def test_weights_that_are_not_finite_replace_no_checkpoint(entry_point, opt, host_log):
+    opt['train']['total_iter'] = 4
+    opt['logger'].update(save_checkpoint_freq=2, keep_last=1)
+    assert entry_point(opt | {'model_type': 'OwnStep'}) == 1
+    assert 'net_g.tail.bias' in host_log[-1]
+    assert sorted(each.name for each in Path('experiments').rglob('*[0-9t].*[he]')) == ['2.state', 'net_g_2.pth']
+
+
+def test_corrupt_statistics_of_an_earlier_run_only_cause_a_warning(entry_point, opt, host_log):
+    opt['network_g']['kinds'], opt['logger']['keep_last'] = ['batch'], 1
+    weights = build_network(opt['network_g']).state_dict()
+    weights['body.0.running_var'][0] = float('nan')
+    torch.save({'params': weights}, 'start.pth')
+    assert entry_point(opt | {'path': {'pretrain_network_g': 'start.pth'}}) == 0
+    assert sum('net_g.body.0.running_var is NaN' in line for line in host_log) == 1
+
+
+def test_attribute_of_a_module_is_not_mistaken_for_an_option(entry_point, opt, host_log):
+    opt['train']['channels_last'] = True
+    assert entry_point(opt | {'model_type': 'FeedsChannelsLast'}) == 0
+    assert not any('is left to' in line for line in host_log)
+
+
+def test_parsing_an_explicit_gpu_count_does_not_start_cuda(opt, monkeypatch):
+    monkeypatch.setattr(sys, 'excepthook', sys.excepthook)
+    monkeypatch.setattr(sys, 'argv', ['train.py', '-opt', str(write_options(opt | {'num_gpu': 1}, Path('run.yml')))])
+    monkeypatch.setattr(torch.cuda, 'is_available', lambda: pytest.fail('CUDA was started'))
+    with RUN_RESOURCES:
+        assert sys.modules['basicsr.train'].parse_options('.', is_train=True)[0]['num_gpu'] == 1
