@@ -58,7 +58,8 @@ def has_usable_gpu() -> bool:
 def _kernel_problem(index: int) -> str:
     """Return the cause and the fix if PyTorch cannot run kernels on a GPU. ``is_available`` only checks the driver."""
     major, minor = torch.cuda.get_device_capability(index)
-    if index and torch.cuda.get_device_capability(0) == (major, minor):
+    # HIP derives the capability from the first digits of a name, so gfx1030 and gfx1036 both have 10.3.
+    if index and not torch.version.hip and torch.cuda.get_device_capability(0) == (major, minor):
         return _kernel_problem(0)
     # Kernels also run on later minor versions. This check avoids a CUDA context, which occupies GPU memory.
     names = {f'sm_{major}{earlier}' for earlier in range(minor + 1)}

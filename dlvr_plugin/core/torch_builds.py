@@ -34,7 +34,7 @@ class Build(NamedTuple):
     def supports(self, card: Card) -> bool:
         """Return True unless a known property of the card or of this Python rules the build out."""
         is_arm = platform.machine() == 'aarch64'
-        if _is_jetson():
+        if _is_jetson() and (self.cuda, card.capability) != _THOR:
             return False
         if self.cuda == '11.8' and (is_arm or sys.version_info >= (3, 14)):  # its last release is PyTorch 2.7
             return False
@@ -59,6 +59,7 @@ BUILDS = (
     Build('12.8', 525, 7.5, 12.1),
     Build('11.8', 450, 5.0, 9.0),
 )
+_THOR = ('13.0', 11.0)  # the only Jetson that the standard build for aarch64 supports (pytorch/pytorch#164471)
 
 
 def _is_jetson() -> bool:
@@ -85,7 +86,7 @@ def fitting_build(cards: Sequence[Card]) -> Build | None:
 
 def describe_fix(cards: Sequence[Card]) -> str:
     """Return the commands that install the fitting build in this environment, or the reason why no build fits."""
-    if _is_jetson():
+    if _is_jetson() and not fitting_build(cards):
         return "On a Jetson, install NVIDIA's PyTorch build for your JetPack version."
     if build := fitting_build(cards):
         commands = [['pip', 'uninstall', '-y', 'torch', 'torchvision'], ['pip', 'install', *build.pip_arguments]]

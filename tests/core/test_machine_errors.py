@@ -11,6 +11,7 @@ from dlvr_plugin.core import system
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.run_devices import gpus_of_run, requesting_gpus, resolve_devices
+from dlvr_plugin.core.torch_builds import Card, describe_fix
 from dlvr_plugin.options.error_context import naming_sections
 from tests.warm_python import run_python
 
@@ -156,3 +157,19 @@ def test_one_unsupported_gpu_rules_out_data_parallel(gpu, monkeypatch):
     assert (opt['num_gpu'], 'skip GPU 2' in warning, 'pip' in warning) == (1, True, False)
     with pytest.raises(InvalidValueError, match='num_gpu is 2'):
         resolve_devices({'num_gpu': 2}, 2)
+
+
+def test_amd_gpus_with_one_capability_are_probed_separately(gpu, monkeypatch):
+    gpu((10, 3), RuntimeError('HIP error: invalid device function'))
+    monkeypatch.setattr(torch.version, 'hip', '7.2')
+    monkeypatch.setattr(torch.cuda, 'device_count', lambda: 2)
+    monkeypatch.setattr(torch.cuda, 'get_arch_list', lambda: ['gfx1030'])
+    monkeypatch.setattr(torch.cuda, 'get_device_properties', lambda index: Mock(gcnArchName=f'gfx103{6 * index}'))
+    assert system.count_usable_gpus() == 1
+
+
+@pytest.mark.parametrize(('capability', 'advice'), [(11.0, 'cu130'), (8.7, 'JetPack')])
+def test_only_jetson_thor_gets_the_standard_build(monkeypatch, capability, advice):
+    monkeypatch.setattr('platform.release', lambda: '6.8.12-tegra')
+    monkeypatch.setattr('platform.machine', lambda: 'aarch64')
+    assert advice in describe_fix([Card(580, capability)])
