@@ -4,17 +4,20 @@ import gc
 import math
 import time
 from collections import deque
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from itertools import islice, pairwise, repeat
+from typing import Any, TypeVar
 
 import numpy as np
 import torch
 
 from dlvr_plugin.core.basicsr_api import get_logger
-from dlvr_plugin.core.errors import NonFiniteOutputError, UserError
+from dlvr_plugin.core.errors import DataError, NonFiniteOutputError, UserError
 from dlvr_plugin.core.platforms import available_memory, measure_added_memory
-from dlvr_plugin.inference.engine import Engine, Runtime
+from dlvr_plugin.core.system import is_out_of_memory
+from dlvr_plugin.inference.engine import Engine, EngineOptions, Runtime
 from dlvr_plugin.inference.strategies import ScenePart, difference_of_chunks
 from dlvr_plugin.inference.tiling import ALIGNMENT
 from dlvr_plugin.tools.restoration.job import VideoRestoration
@@ -25,6 +28,7 @@ from dlvr_plugin.tools.restoration.sources import FrameSource
 
 _ALWAYS_WHOLE = 2**16  # frames with up to this many pixels are never tiled automatically
 _PROBE = 128  # size of the crop that is used to measure memory per pixel
+_STRIDE = 64  # a multiple of the stride of nearly every network
 _MEMORY_FRACTION = 0.7  # fraction of the free memory to use
 _OVERLAPS, _CENTER, _LARGEST_OVERLAP = (16, 32, 48), 32, 64
 _SMALLEST_SIDE = 2 * _LARGEST_OVERLAP + 4 * ALIGNMENT
@@ -33,6 +37,31 @@ _CHUNK_PROBE = 96  # size of the crop on which chunked and whole-clip inference 
 # Starting OpenVINO takes several seconds, so backends are only timed for jobs that are expected to take much longer.
 _TIMING_PIXELS, _TIMING_SECONDS = 10**6, 60
 _CLEAR_GAIN = 0.85  # timings are noisy, and a crop is not the whole frame
+_Result = TypeVar('_Result')
+
+
+def unless_rejected(probe: Callable[..., _Result], *args: Any) -> _Result | None:
+    """Return the result of a probe, or None if the network fails on its crop, as a network of a fixed size does.
+
+    If the network has another problem, the job itself reports it.
+    """
+    try:
+        return probe(*args)
+    except Exception as error:
+        if isinstance(error, DataError) or is_out_of_memory(error):
+            raise
+        return None
+
+
+def accepts_tiles(engine: Engine, source: FrameSource, scan: Scan, side: int, overlap: int) -> bool:
+    """Return False if the network fails on tiles that are smaller than ``side``, which save work."""
+    if engine.onnx is not None or not (tiles := engine.tiles(scan.size, side, overlap)):  # a graph pads its input
+        return True
+    whole, image = engine.configured(tile=0, tile_overlap=0), next(source.read(scan.times[0])).image
+    # A small crop with the same remainder also reveals a stride that the ArchSpec does not declare.
+    sizes = {tuple(min(each, _STRIDE + each % _STRIDE) for each in tile.size) for tile in tiles}
+    crops = ([image[:height, :width]] * engine.spec.min_frames for height, width in sizes)
+    return all(unless_rejected(_restore, whole, each) is not None for each in crops)
 
 
 def choose_runtime(engine: Engine, source: FrameSource, scan: Scan) -> Runtime:
@@ -43,8 +72,8 @@ def choose_runtime(engine: Engine, source: FrameSource, scan: Scan) -> Runtime:
     runtime = 'winograd' if engine.suits_winograd() else runtime
     if runtime == 'torch' or num_frames * math.prod(scan.size) < _TIMING_PIXELS:
         return 'torch'
-    seconds = measure_seconds(engine, source, scan)
-    if num_frames * seconds < _TIMING_SECONDS:
+    seconds = unless_rejected(measure_seconds, engine, source, scan)
+    if seconds is None or num_frames * seconds < _TIMING_SECONDS:
         return 'torch'
     other = with_runtime(engine, runtime)
     is_faster = other.options.runtime == runtime and measure_seconds(other, source, scan) < _CLEAR_GAIN * seconds
@@ -75,9 +104,10 @@ def choose_tiles(
     if side == 0 or side >= max(scan.size):
         return 0, 0
     seams = ''
-    if overlap is None:
-        overlap, difference = measure_overlap(engine, _first_images(engine, source, scan))
+    if overlap is None and (measured := unless_rejected(measure_overlap, engine, _first_images(engine, source, scan))):
+        overlap, difference = measured
         seams = f' At the tile borders, the output differs from untiled inference by at most {difference:.2f}/255.'
+    overlap = min(EngineOptions.tile_overlap, side // 4) if overlap is None else overlap
     if tile is None:
         side = _side_with_least_work(engine, scan.size, side, overlap)
     tiles = engine.tiles(scan.size, side, overlap)  # rejects an invalid combination before processing starts
@@ -110,7 +140,9 @@ def check_memory(engine: Engine, job: VideoRestoration, scan: Scan, reserved: in
     is_fixed = engine.onnx is not None and engine.onnx.fixed_size  # it would pad the probe to its own size
     if _uses_main_memory(engine) and not is_fixed and math.prod(scan.size) > _ALWAYS_WHOLE:
         area = max((math.prod(tile.size) for tile in tiles), default=math.prod(scan.size))
-        needed += area * _probe_memory(engine.configured(tile=0, tile_overlap=0), job.source, scan)
+        needed += area * (
+            unless_rejected(_probe_memory, engine.configured(tile=0, tile_overlap=0), job.source, scan) or 0
+        )
     if processes * needed > free:
         fixes = {
             'the default windows instead of --chunk': engine.way == 'chunks' and not options.window,
@@ -193,8 +225,8 @@ def _side_that_fits(engine: Engine, source: FrameSource, scan: Scan, reserved: i
         return 0
     is_shared = _uses_main_memory(engine)
     free = _MEMORY_FRACTION * (_free_bytes(engine.options.device) - is_shared * reserved)
-    bytes_per_pixel = _probe_memory(engine, source, scan)
-    if free / bytes_per_pixel >= math.prod(scan.size):
+    bytes_per_pixel = unless_rejected(_probe_memory, engine, source, scan)
+    if bytes_per_pixel is None or free / bytes_per_pixel >= math.prod(scan.size):
         return 0
     pixels = max(free - is_shared * _MEMORY_FRACTION * tiling_bytes(engine, scan), 0) / bytes_per_pixel
     return max(int(math.sqrt(pixels)) // ALIGNMENT * ALIGNMENT, _SMALLEST_SIDE)

@@ -21,11 +21,13 @@ from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.inference.engine import Engine
 from dlvr_plugin.inference.loading import LoadedModel
 from dlvr_plugin.tools.restoration.autotune import (
+    accepts_tiles,
     check_memory,
     choose_runtime,
     choose_tiles,
     measure_chunks,
     measure_seconds,
+    unless_rejected,
     with_runtime,
 )
 from dlvr_plugin.tools.restoration.job import (
@@ -166,13 +168,15 @@ def _log_estimate(
     """Log the output size and the estimated run time of a long job."""
     if plan.num_frames * math.prod(plan.size) < _LONG_PIXELS:
         return
+    if (seconds := unless_rejected(measure_seconds, engine, job.source, plan)) is None:
+        return
     tell_size_and_time(
         job.source.path.name,
         num_frames=plan.num_frames,
         size=as_displayed(plan.size, job.source),
         new_size=as_displayed(size, job.source),
         has_target_size=job.options.target_size is not None,
-        seconds=measure_seconds(engine, job.source, plan) * plan.num_frames / len(devices),
+        seconds=seconds * plan.num_frames / len(devices),
         device=engine.device_name,
     )
 
@@ -276,6 +280,7 @@ def _planned(
     with ExitStack() as running:
         with _when_free(FolderLock(journal.folder / 'plan.lock', journal.folder)), ExitStack() as restart:
             if not journal.exists():
+                check_targets(job.targets, journal, job.source, replaces=job.replaces)  # another command may be done
                 take_over(journal, job.source.path, parameters)
             if (plan := _known_plan(job, journal, parameters)) is None:
                 journal.check_idle()
@@ -326,7 +331,8 @@ def _make_plan(
         engine, source, scan, tile=options.tile, overlap=options.tile_overlap, reserved=reserved
     )
     if engine.way == 'chunks' and not options.engine.window:
-        measure_chunks(engine, source, scan)
+        unless_rejected(measure_chunks, engine, source, scan)
+    needs_full_tiles = bool(options.tile) and not accepts_tiles(engine, source, scan, tile, overlap)
     return Plan(
         **vars(scan),
         parameters=parameters,
@@ -335,7 +341,7 @@ def _make_plan(
         tile_overlap=overlap,
         has_old_times=False,
         has_old_output=False,
-        has_old_tiles=options.engine.has_old_tiles,
+        has_old_tiles=options.engine.has_old_tiles or needs_full_tiles,
         runtime=choose_runtime(engine, source, scan) if options.engine.runtime == 'auto' else options.engine.runtime,
     )
 
