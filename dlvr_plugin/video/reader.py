@@ -21,6 +21,9 @@ from dlvr_plugin.video.probe import Untagged, VideoInfo, announced_rate, open_vi
 _VIEW_SIZE = (160, 90)  # the width and height at which frames are compared for scene detection
 _SUDDEN = 1.5  # at a scene cut, the frame difference exceeds the previous difference by this factor
 _MONOCHROME = 3.0  # code values of chroma that luma does not explain; 27 color clips measured 4.5 to 25
+# The peak of the phase correlation was at most 0.35 for 1,378 pairs of unrelated images, and at least 0.8 for the
+# jolts of a REDS clip, in which aligning left half of the difference.
+_LEAST_PEAK, _LARGEST_REMAINDER = 0.4, 0.7
 
 
 @dataclass(frozen=True)
@@ -184,7 +187,8 @@ def split_scenes(
         threshold: A cut is detected if the mean absolute difference between consecutive frames in OpenCV's 8-bit HSV
             exceeds this value. It must also be 1.5 times the previous difference, so that fast motion is not mistaken
             for a cut. For monochrome frames, whose hue and saturation do not change at a cut, the luma difference is
-            also compared with the threshold. 0 disables cut detection.
+            also compared with the threshold. A difference that aligning the frames explains is not a cut. 0 disables
+            cut detection.
         min_frames: Scenes with fewer frames are skipped.
         every: Also start a new scene every N frames. 0 disables this.
 
@@ -204,9 +208,10 @@ def split_scenes(
             if last_view is not None:
                 change = float(np.abs(view.hsv - last_view.hsv).mean())
                 luma_change = float(np.abs(view.ycrcb[..., 0] - last_view.ycrcb[..., 0]).mean())
-                is_cut |= change > max(threshold, _SUDDEN * last_change)
-                if not is_cut and luma_change > max(threshold, _SUDDEN * last_luma_change):
-                    is_cut = _is_monochrome(view) and _is_monochrome(last_view)
+                is_sudden = change > max(threshold, _SUDDEN * last_change)
+                if not is_sudden and luma_change > max(threshold, _SUDDEN * last_luma_change):
+                    is_sudden = _is_monochrome(view) and _is_monochrome(last_view)
+                is_cut |= is_sudden and not _is_camera_motion(last_view, view, luma_change)
                 last_change, last_luma_change = change, luma_change
         if is_cut:
             scene += int(num_frames >= min_frames)
@@ -222,6 +227,18 @@ def split_scenes(
 def _small_view(frame: np.ndarray) -> _View:
     small = cv2.resize(frame, _VIEW_SIZE, interpolation=cv2.INTER_AREA)
     return _View(*(cv2.cvtColor(small, code).astype(np.int16) for code in (cv2.COLOR_BGR2HSV, cv2.COLOR_BGR2YCrCb)))
+
+
+def _is_camera_motion(first: _View, second: _View, luma_change: float) -> bool:
+    """Return True if a shift of at most a third of the frame removes much of the mean luma difference."""
+    before, after = (each.ycrcb[..., 0].astype(np.float32) for each in (first, second))
+    window = cv2.createHanningWindow(_VIEW_SIZE, cv2.CV_32F)
+    (right, down), peak = cv2.phaseCorrelate(before * window, after * window)
+    if not (peak >= _LEAST_PEAK and 3 * abs(right) <= _VIEW_SIZE[0] and 3 * abs(down) <= _VIEW_SIZE[1]):
+        return False
+    shift = np.array([[1, 0, right], [0, 1, down]])
+    aligned = cv2.warpAffine(before, shift, _VIEW_SIZE, borderValue=(np.nan,))
+    return float(np.nanmean(np.abs(aligned - after))) < _LARGEST_REMAINDER * luma_change
 
 
 def _is_monochrome(view: _View) -> bool:

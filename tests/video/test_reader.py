@@ -1,6 +1,7 @@
 import cv2
 import numpy as np
 import pytest
+import skimage.data
 
 from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.errors import DataError, InvalidValueError
@@ -154,3 +155,29 @@ def test_conflicting_or_invalid_video_files_are_rejected(videos, tmp_path):
     (videos / 'still.mkv').rename(videos / 'no.mp4').write_bytes(b'no video')
     with pytest.raises(DataError, match='no.mp4 cannot be opened as a video'):
         prepare_store(videos, tmp_path / 'x.lmdb')
+
+
+def shaking(photo, num_frames):
+    for left, top in np.random.default_rng(0).integers(0, 40, (num_frames // 2, 2)):
+        yield from [photo[top : top + 216, left : left + 384]] * 2  # each jolt follows a still frame
+
+
+@pytest.mark.parametrize('has_bars', [False, True])
+def test_camera_shake_is_not_a_cut_but_another_shot_is(has_bars):
+    frames = np.stack([*shaking(skimage.data.astronaut(), 20), *shaking(skimage.data.coffee(), 20)])
+    frames[:, : 20 * has_bars] = 0
+    assert [scene for scene, _, _ in split_scenes(frames)] == [0] * 20 + [1] * 20
+
+
+def test_video_that_an_earlier_version_split_in_part_starts_over(videos, tmp_path, monkeypatch):
+    def interrupted(frames, **options):
+        yield from ((5, index, frame) for index, frame in enumerate(frames))  # a scene that is no longer found
+        raise DataError('interrupted')
+
+    with monkeypatch.context() as earlier:
+        earlier.setattr(video_source, '_ALIGNED', '')
+        earlier.setattr(video_source, 'split_scenes', interrupted)
+        with pytest.raises(DataError, match='interrupted'):
+            prepare_store(videos / 'still.avi', tmp_path / 'clips.lmdb')
+    prepare_store(videos / 'still.avi', tmp_path / 'clips.lmdb')
+    assert list(ClipStore(tmp_path / 'clips.lmdb').clips) == ['still_000']

@@ -101,6 +101,7 @@ def prepare_store(
         **selection,
     )
     with closing(StoreWriter(target, description, force=force)) as writer:
+        source.skip(set(), set(writer.ended))  # whether a frame is current can depend on this
         writer.keep(source.is_current)
         writer.warnings.update({warning: warning for warning in read_warnings(root)})  # inherited from the source
         source.skip(set(writer.records), set(writer.ended))
@@ -154,7 +155,7 @@ def _describe_skipped(writer: StoreWriter, min_frames: int) -> str:
     listed = ', '.join(f'{number} from {video}' for video, number in list(skipped.items())[:5])
     return (
         f' Skipped {sum(skipped.values())} frames in scenes shorter than {min_frames} frames: {listed}'
-        f'{", ..." if len(skipped) > 5 else ""}. Use --min-frames 1 --force to keep them. If camera shake was '
+        f'{", ..." if len(skipped) > 5 else ""}. Use --min-frames 1 --force to keep them. If flashes or jolts were '
         'mistaken for scene cuts, use --scene-threshold 0 --force instead.'
     )
 

@@ -25,6 +25,9 @@ from dlvr_plugin.video.reader import split_scenes
 from dlvr_plugin.video.reading import VideoReading
 from dlvr_plugin.video.source import VideoSource, open_source
 
+# Version 0.9 found more cuts, and so gave the frames other keys. A video that it has not finished starts over.
+_ALIGNED = '+aligned'
+
 
 @dataclass(frozen=True)
 class SceneChoice:
@@ -95,7 +98,7 @@ class VideoFrames(IterableDataset[list[Item]]):
         named = {video: names[video] if names else video.stem for video in videos}
         safe = unique_names(list(named.values()), in_ascii=in_ascii)
         self._videos = {
-            f'{name}{video.suffix} {file_stamp(video)}': (video, safe[name]) for video, name in named.items()
+            f'{name}{video.suffix} {file_stamp(video)}{_ALIGNED}': (video, safe[name]) for video, name in named.items()
         }
         self._sources = {video: open_source(video, reading or VideoReading()) for video in videos}
         self._choices, self._names = dict(videos), named
@@ -121,7 +124,8 @@ class VideoFrames(IterableDataset[list[Item]]):
 
     def is_current(self, key: str, stamp: str) -> bool:
         """Return True if a frame's source video has not changed since the frame was written to the dataset."""
-        return stamp in self._videos
+        is_earlier = f'{stamp}{_ALIGNED}' in self._videos
+        return stamp in self._videos or (is_earlier and (stamp in self._ended or not self.scene_threshold))
 
     def skip(self, keys: Container[str], ended: Container[str]) -> None:
         """Skip finished videos, and avoid re-encoding frames that are already in the dataset."""
@@ -135,6 +139,7 @@ class VideoFrames(IterableDataset[list[Item]]):
         worker = get_worker_info()
         first, step = (worker.id, worker.num_workers) if worker else (0, 1)
         todo = [stamp for stamp in self._videos if stamp not in self._ended]
+        todo = [stamp for stamp in todo if stamp.removesuffix(_ALIGNED) not in self._ended]
         for stamp in todo[first::step]:
             yield from self._read(stamp)
 
