@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from dlvr_plugin import train as train_command
+from dlvr_plugin.options.loss_checks import find_drowned_losses
 from dlvr_plugin.weights.model_zoo import MODELS
 from tests import option_workspace
 from tests.conftest import make_clip
@@ -171,3 +172,8 @@ def test_exactly_the_listed_files_are_marked_as_unmaintained():
     rows = filter(None, (re.findall('`(.*?)`', line) for line in table.splitlines()))
     listed = {path for folder, *patterns in rows for each in patterns for path in (OPTIONS / folder).glob(each)}
     assert listed == {path for path in OPTIONS.rglob('*.yml') if '# Unmaintained' in path.read_text('utf-8')}
+
+
+def test_no_option_file_has_an_ineffective_option():
+    files = {path.name: read_options(path) for path in OPTIONS.rglob('*.yml') if 'sweep' not in path.parts}
+    assert {name: found for name, opt in files.items() if (found := list(find_drowned_losses(opt)))} == {}

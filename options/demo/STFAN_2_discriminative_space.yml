@@ -45,7 +45,7 @@ path:
   resume_state: ~
 
 train:
-  ema_decay: 0.99
+  ema_decay: 0.846
   optim_g:
     type: Adam
     lr: !!float 1e-4

@@ -32,7 +32,7 @@ cases:
     base: options/train/small/pretrain_EDVR_small.yml
     options:
       datasets.train.batch_size_per_gpu: 4
-      train.ema_decay: 0.998
+      train.ema_decay: 0.9857
       train.optim_g.lr: !!float 1e-4
       train.scheduler.periods: [1400]
       train.pixel_opt: {type: HuberLoss, loss_weight: 9.0, delta: 0.01}

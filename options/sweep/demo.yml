@@ -15,6 +15,7 @@ options:
   path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'
   train.init_t_iters: 5
   train.total_iter: 30
+  train.ema_decay: 0.2
 
 cases:
   Pretrained:

@@ -11,12 +11,14 @@ from dlvr_plugin.clips.clip_folders import log_once
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.typed_values import as_yaml
 from dlvr_plugin.evaluation.evaluation_file import GROUND_TRUTH
+from dlvr_plugin.options.loss_checks import is_slow_ema
 from dlvr_plugin.options.problems import KeyPath, OptionsError
 from dlvr_plugin.options.yaml_reader import Document, read_file
 from dlvr_plugin.tools.sweep.option_changes import ChangedOptions
 from dlvr_plugin.tools.sweep.slugs import choose_slugs
 from dlvr_plugin.tools.sweep.sweep_file import SweepFile
 from dlvr_plugin.tools.sweep.sweep_folder import FILE_NAME, Case, Measure, Run, Sweep, read_sweep
+from dlvr_plugin.weights.training_state import states_in
 
 _LONGEST_NAME = 120
 Changes = tuple[KeyPath, KeyPath]
@@ -193,6 +195,7 @@ class _Planner:
             given = value if into == ('manual_seed',) else None if into else (value or {}).get('manual_seed')
             if given not in (None, seed, '{seed}'):
                 self._report_ignored_seed(given, at)
+        self._keep_recorded_decay(case, training)
         name = f'{self._name}_{suffix}'
         training.set(('manual_seed',), seed, document.place(('seeds', self._seeds.index(seed))))
         training.set(('name',), name, document.place(('name',)))
@@ -208,6 +211,22 @@ class _Planner:
         )
         self._runs[name] = PlannedRun(run, case, training, changed_test)
         return run
+
+    def _keep_recorded_decay(self, case: str, training: ChangedOptions) -> None:
+        """Keep a slow EMA with which the sweep has started. The included files had such decays up to version 0.9."""
+        sweep, key = self._recorded, ('train', 'ema_decay')
+        if sweep is None or not any(states_in(sweep.experiment_folder(x) / 'training_states') for _, x in sweep.runs()):
+            return
+        runs = (run for each, run in sweep.runs() if each.name == case and run.trains)
+        train = next((run.options['train'] for run in runs), {})
+        old, new = train.get('ema_decay') or 0, training.find(key)
+        steps = int(train.get('total_iter') or 0) - int(train.get('init_t_iters') or 0)
+        if isinstance(new, float) and 0 < new < old and is_slow_ema(old, steps):
+            training.set(key, old, str(sweep.folder / FILE_NAME))
+            log_once(
+                f'{case}: keeping train.ema_decay: {old}, with which this sweep has started, so that its runs stay '
+                f'comparable. To use {new}, rename the sweep.'
+            )
 
     def _plan_test(self, test: str, case: str, name: str, experiment: str, training: ChangedOptions) -> ChangedOptions:
         """Return the test options for evaluating the latest generator checkpoint of an experiment."""

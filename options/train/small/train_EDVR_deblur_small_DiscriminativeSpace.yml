@@ -52,7 +52,7 @@ path:
   resume_state: ~
 
 train:
-  ema_decay: 0.998
+  ema_decay: 0.92
   optim_g:
     type: Adam
     lr: !!float 1e-4

@@ -4,8 +4,11 @@ import pytest
 
 from dlvr_plugin.core.user_modules import load_user_classes
 from dlvr_plugin.options.find_problems import find_problems
+from dlvr_plugin.options.loss_checks import find_drowned_losses
 from dlvr_plugin.tools.sweep.cases import make_plan
+from dlvr_plugin.tools.sweep.recorded_runs import join_recorded
 from dlvr_plugin.tools.sweep.sweep_file import read_sweep_file
+from dlvr_plugin.tools.sweep.sweep_folder import write_sweep
 from tests.helpers import REPOSITORY
 from tests.own_classes import forgetting_classes
 
@@ -86,3 +89,25 @@ def test_figure6_sweeps_save_at_least_five_checkpoints(plan_of, file):
         options = case.runs[0].options
         assert options['logger'].get('keep_last') is None
         assert options['train']['total_iter'] / options['logger']['save_checkpoint_freq'] >= 5
+
+
+@pytest.mark.parametrize('path', FILES, ids=lambda path: path.stem)
+def test_no_run_has_an_ineffective_option(plan_of, path):
+    runs = (run for _, run in plan_of(path).sweep.runs() if run.trains and run.seed == 0)
+    assert [problem for run in runs for problem in find_drowned_losses(run.options)] == []
+
+
+def test_started_sweep_keeps_the_slow_ema_of_an_earlier_release(plan_of, host_log):
+    path = REPOSITORY / 'options/sweep/table4_small.yml'
+    earlier = plan_of(path).sweep
+    for _, run in earlier.runs():
+        if run.trains and run.options['train'].get('ema_decay') == 0.9857:
+            run.options['train']['ema_decay'], started = 0.998, run
+    earlier.folder.mkdir(parents=True)
+    write_sweep(earlier)
+    assert plan_of(path).runs[started.name].run.options['train']['ema_decay'] == 0.9857
+    (states := earlier.experiment_folder(started) / 'training_states').mkdir(parents=True)
+    (states / '100.state').touch()
+    resumed = join_recorded(plan_of(path).sweep)
+    assert [run.options for _, run in resumed.runs()] == [run.options for _, run in earlier.runs()]
+    assert any('keeping train.ema_decay: 0.998' in line for line in host_log)
