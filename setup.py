@@ -95,6 +95,7 @@ setup(
             'DISTS-pytorch',
             'accelerate',
             'choix',
+            'covertable>=3.2',
             'httpx',
             'hypothesis',
             'imageio-ffmpeg',

@@ -2,6 +2,7 @@
 
 import multiprocessing
 import os
+import pkgutil
 import re
 import signal
 import socket
@@ -40,7 +41,8 @@ def start(
         *flags: Flags for the train command.
         label: Distinguishes runs that share a root.
         begin: A barrier for starting several runs at the same time, see ``barrier``.
-        environment: Environment variables for the subprocess. ``ENTRY_POINT=script`` selects BasicSR's script.
+        environment: Environment variables for the subprocess. ``ENTRY_POINT=script`` selects BasicSR's script, and
+            ``BEFORE_RUN=module:function`` calls a function first.
         **faults: Faults to inject. ``kill_at_sync=n`` sends SIGKILL while the n-th file is being written, counted from
             1. ``kill_at_frame=n`` sends it while the n-th validation frame is being evaluated. ``largest_file`` limits
             the file size in bytes.
@@ -116,12 +118,18 @@ def _run(
     for fault, (owner, name) in _KILLED_AT.items():
         if fault in faults:
             _kill_at_call(owner, name, faults[fault])
+    if function := environment.get('BEFORE_RUN'):
+        pkgutil.resolve_name(function)()
     if begin is not None:
         begin.wait(TIMEOUT)
     if environment.get('ENTRY_POINT') != 'script':
         sys.exit(train.main(argv))
     sys.argv[1:] = argv
-    sys.modules['basicsr.train'].train_pipeline(environment['DLVR_ROOT'])
+    try:
+        sys.modules['basicsr.train'].train_pipeline(environment['DLVR_ROOT'])
+    except Exception:
+        sys.excepthook(*sys.exc_info())  # as the interpreter does, but multiprocessing does not
+        sys.exit(1)
 
 
 _KILLED_AT = {'kill_at_sync': (os, 'fsync'), 'kill_at_frame': (validation, 'measure_frame')}
