@@ -10,11 +10,12 @@ import torch
 from torch import nn
 
 from dlvr_plugin.core.basicsr_api import from_basicsr, hash_source
+from dlvr_plugin.core.stock_functions import stock_hash
 
 BasicVSRPlusPlus = from_basicsr('archs.basicvsrpp_arch', 'BasicVSRPlusPlus')
 SecondOrderDeformableAlignment = from_basicsr('archs.basicvsrpp_arch', 'SecondOrderDeformableAlignment')
 
-STOCK_CONSTRUCTOR = 'e7c87eac133358ea'
+STOCK_CONSTRUCTOR = stock_hash('BasicVSRPlusPlus.__init__')
 
 
 def is_stock_basicvsrpp(net: nn.Module) -> bool:

@@ -21,6 +21,7 @@ from torch import Tensor
 
 from dlvr_plugin.archs.memory_format import in_fast_format
 from dlvr_plugin.archs.spec import WindowParts
+from dlvr_plugin.core.stock_functions import stock_hash
 
 if TYPE_CHECKING:
     from basicsr.archs.edvr_arch import EDVR
@@ -89,4 +90,4 @@ def forward(net: 'EDVR', windows: Tensor) -> Tensor:
     return restore_from_features(net, extract_features(net, windows.flatten(0, 1)), windows)
 
 
-EDVR_PARTS = WindowParts(extract=extract_features, restore=restore_from_features, source='756efd15850ba24e')
+EDVR_PARTS = WindowParts(extract=extract_features, restore=restore_from_features, source=stock_hash('EDVR.forward'))

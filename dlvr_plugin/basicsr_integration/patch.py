@@ -10,6 +10,7 @@ from typing import Any
 
 from dlvr_plugin.core.basicsr_api import hash_source, is_missing
 from dlvr_plugin.core.run_resources import RUN_RESOURCES
+from dlvr_plugin.core.stock_functions import STOCK_FUNCTIONS, stock_hash
 
 Function = Callable[..., Any]
 
@@ -24,9 +25,14 @@ class Patch:
     defect: str  # one-line description of the bug
     owner: Any  # the class or module that defines the function
     name: str
-    source: str  # hash of the buggy code in BasicSR 1.4.2; see ``hash_source``
     build: Callable[[Function], Function]  # takes the original function and returns the patched function
     install: Callable[[Function, Function], None] | None = None  # by default, the attribute of the owner is replaced
+    source: str = ''  # hash of the buggy code; by default, the one in ``STOCK_FUNCTIONS``
+
+    def __post_init__(self) -> None:
+        if not self.source:
+            name = self.name if self.name in STOCK_FUNCTIONS else f'{self.owner.__name__}.{self.name}'
+            object.__setattr__(self, 'source', stock_hash(name))
 
     def apply(self) -> bool:
         """Patch the function if its source matches BasicSR 1.4.2, and return True if it was patched.
@@ -58,19 +64,19 @@ class Patch:
 
 
 def patches(
-    defect: str, *places: tuple[Any, str, str], install: Callable[[Function, Function], None] | None = None
+    defect: str, *places: tuple[Any, ...], install: Callable[[Function, Function], None] | None = None
 ) -> Callable[[Function], tuple[Patch, ...]]:
     """Return a decorator that turns a wrapper function into one ``Patch`` per target function.
 
     The wrapper receives the original function as its first argument. Each target in ``places`` is a tuple
-    ``(module or class, function name, expected source hash)``.
+    ``(module or class, function name)`` that ``STOCK_FUNCTIONS`` lists. An inherited method also needs its hash.
     """
 
     def patches_for(function: Function) -> tuple[Patch, ...]:
         def build(broken: Function) -> Function:
             return lambda *args, **kwargs: function(broken, *args, **kwargs)
 
-        return tuple(Patch(defect, *place, build, install) for place in places)
+        return tuple(Patch(defect, owner, name, build, install, *source) for owner, name, *source in places)
 
     return patches_for
 

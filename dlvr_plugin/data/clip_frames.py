@@ -5,9 +5,10 @@ from typing import Any
 
 from dlvr_plugin.core.basicsr_api import from_basicsr, hash_source
 from dlvr_plugin.core.registries import DATASET_REGISTRY
+from dlvr_plugin.core.stock_functions import stock_hash
 from dlvr_plugin.data.clip_test_dataset import ClipTestDataset
 
-_STOCK_SAMPLE = '3346a4f1ae7e2375'  # VideoRecurrentTestDataset.__getitem__ in BasicSR 1.4.2 and master
+_STOCK_SAMPLE = stock_hash('VideoRecurrentTestDataset.__getitem__')
 
 
 def disable_clip_caches(opt: Mapping[str, Any]) -> None:

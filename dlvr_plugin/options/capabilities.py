@@ -9,6 +9,7 @@ from typing import Any
 
 from dlvr_plugin.core.basicsr_api import get_logger, hash_source, source_of
 from dlvr_plugin.core.registries import HAS_REGISTRIES, MODEL_REGISTRY, is_of_plugin
+from dlvr_plugin.core.stock_functions import STOCK_FUNCTIONS, stock_hash
 from dlvr_plugin.core.syntax import keys_read_in
 from dlvr_plugin.options.problems import value_at
 
@@ -25,18 +26,8 @@ _LOOP_OPTIONS: dict[str, tuple[Any, ...]] = {
 }
 _MODEL_OPTIONS: dict[str, tuple[Any, ...]] = {'train.freeze_g': (None, False, []), 'train.freeze_norm_g': (None,)}
 _VALIDATION_METHODS = ('validation', 'dist_validation', 'nondist_validation')
-# Source hashes of these methods in BasicSR 1.4.2 and master: BaseModel, SRModel, VideoBaseModel, VideoRecurrentModel,
-# and the two Real-ESRGAN models, whose loops only switch off the training degradations.
-_STOCK_VALIDATION = (
-    'c9263109ffa59c49',
-    'f1f63143a1252e3a',
-    '5b2fbdd363cb3f30',
-    '68691f416c29e380',
-    'a4360e5bb44dc7c0',
-    '7cb18dd2ce2aee72',
-    '2a0a9978c080a3bd',
-    '54a5d44434dfe6dc',
-)
+# These include the two Real-ESRGAN models, whose loops only switch off the training degradations.
+_STOCK_VALIDATION = {stock_hash(name) for name in STOCK_FUNCTIONS if name.rpartition('.')[2] in _VALIDATION_METHODS}
 _current: list['Capabilities'] = []
 
 

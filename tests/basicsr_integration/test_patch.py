@@ -48,7 +48,7 @@ class Fork:
 
 
 def repair_of(name, source):
-    return Patch('is broken', Fork, name, source, build=lambda broken: lambda self: f'no longer {broken(self)}')
+    return Patch('is broken', Fork, name, source=source, build=lambda broken: lambda self: f'no longer {broken(self)}')
 
 
 def test_function_is_patched_if_its_source_hash_matches():

@@ -34,7 +34,7 @@ class SourcedBytes(bytes):
 
 @patches(
     'a missing LMDB key or an empty file returns None or empty bytes instead of raising an error',
-    (FileClient, 'get', '9592928a6d385810'),
+    (FileClient, 'get'),
 )
 def _name_source(original: Function, self: Any, filepath: Any, client_key: str = 'default') -> Any:
     source = str(filepath)
@@ -60,8 +60,8 @@ def _name_source(original: Function, self: Any, filepath: Any, client_key: str =
 
 @patches(
     'after repeated read errors, these datasets fail with an unrelated error',
-    (from_basicsr('data.realesrgan_dataset', 'RealESRGANDataset'), '__getitem__', '31d1e1a620dddbde'),
-    (from_basicsr('data.ffhq_dataset', 'FFHQDataset'), '__getitem__', '9baf3b9faafd980b'),
+    (from_basicsr('data.realesrgan_dataset', 'RealESRGANDataset'), '__getitem__'),
+    (from_basicsr('data.ffhq_dataset', 'FFHQDataset'), '__getitem__'),
 )
 def _explain_failed_retries(original: Function, self: Any, index: int) -> Any:
     path = self.paths[index]
@@ -74,7 +74,7 @@ def _explain_failed_retries(original: Function, self: Any, index: int) -> Any:
         raise DataError(f'{path} cannot be read, and no replacement was found. Check dataroot_gt.') from error
 
 
-@patches('reading a truncated LMDB crashes the process', (LmdbBackend, '__init__', '28ec70509c33c259'))
+@patches('reading a truncated LMDB crashes the process', (LmdbBackend, '__init__'))
 def _reject_truncated(original: Function, self: Any, *args: Any, **kwargs: Any) -> None:
     paths = args[0] if args else kwargs['db_paths']
     for root in paths if isinstance(paths, list) else [paths]:
@@ -90,7 +90,7 @@ def _reject_truncated(original: Function, self: Any, *args: Any, **kwargs: Any) 
 
 @patches(
     'an undecodable image causes a NoneType error that does not name the file',
-    (img_util, 'imfrombytes', '620860510da09c89'),
+    (img_util, 'imfrombytes'),
     install=replace_everywhere,
 )
 def _name_undecodable(original: Function, content: bytes, flag: Any = 'color', float32: bool = False) -> np.ndarray:
@@ -102,7 +102,7 @@ def _name_undecodable(original: Function, content: bytes, flag: Any = 'color', f
 
 @patches(
     'errors from the test datasets do not identify the frame that is corrupt or has the wrong size',
-    (data_util, 'read_img_seq', 'beee0244c2cd1711'),
+    (data_util, 'read_img_seq'),
     install=replace_everywhere,
 )
 def _name_odd_frame(original: Function, path: Any, *args: Any, **kwargs: Any) -> torch.Tensor:
@@ -128,7 +128,7 @@ def _name_odd_frame(original: Function, path: Any, *args: Any, **kwargs: Any) ->
 
 @patches(
     'the REDS datasets check only the size of the first frame',
-    (reds_dataset, 'paired_random_crop', 'acafc71b88e4788d'),
+    (reds_dataset, 'paired_random_crop'),
 )
 def _check_all_sizes(
     original: Function, img_gts: Any, img_lqs: Any, gt_patch_size: int, scale: int, gt_path: Any = None
@@ -148,7 +148,7 @@ def _check_all_sizes(
 
 @patches(
     'with prefetch_mode cpu, an error in the prefetch thread makes training hang',
-    (PrefetchGenerator, 'run', 'a9eaf6aecfe36569'),
+    (PrefetchGenerator, 'run'),
 )
 def _forward_error(original: Function, self: Any) -> None:
     self.error = None
@@ -161,7 +161,7 @@ def _forward_error(original: Function, self: Any) -> None:
 
 @patches(
     'with prefetch_mode cpu, errors in the prefetch thread are not reported',
-    (PrefetchGenerator, '__next__', '2534ca0bff917bdf'),
+    (PrefetchGenerator, '__next__'),
 )
 def _raise_error(original: Function, self: Any) -> Any:
     try:

@@ -11,6 +11,7 @@ from torch.utils.data import DataLoader
 
 from dlvr_plugin.basicsr_integration.patch import Function, patches, replace_everywhere
 from dlvr_plugin.core.basicsr_api import from_basicsr, get_logger
+from dlvr_plugin.core.stock_functions import stock_hash
 
 RealESRGANModel = from_basicsr('models.realesrgan_model', 'RealESRGANModel')
 RealESRNetModel = from_basicsr('models.realesrnet_model', 'RealESRNetModel')
@@ -18,7 +19,7 @@ VideoBaseModel = from_basicsr('models.video_base_model', 'VideoBaseModel')
 VideoRecurrentModel = from_basicsr('models.video_recurrent_model', 'VideoRecurrentModel')
 
 
-@patches('the DDP wrapper requests a CUDA device even on a CPU', (BaseModel, 'model_to_device', '6afad4f624bd276f'))
+@patches('the DDP wrapper requests a CUDA device even on a CPU', (BaseModel, 'model_to_device'))
 def _wrap_on_cpu(original: Function, self: BaseModel, net: nn.Module) -> nn.Module:
     if self.opt['dist'] and self.device.type == 'cpu':
         return DistributedDataParallel(
@@ -29,8 +30,8 @@ def _wrap_on_cpu(original: Function, self: BaseModel, net: nn.Module) -> nn.Modu
 
 @patches(
     'validation allocates its metric buffers on CUDA, and only for the first dataset',
-    (VideoBaseModel, 'dist_validation', '68691f416c29e380'),
-    (VideoRecurrentModel, 'dist_validation', '7cb18dd2ce2aee72'),
+    (VideoBaseModel, 'dist_validation'),
+    (VideoRecurrentModel, 'dist_validation'),
 )
 def _keep_metrics_on_device(
     original: Function, self: BaseModel, dataloader: DataLoader, *args: Any, **kwargs: Any
@@ -47,7 +48,7 @@ def _keep_metrics_on_device(
 
 @patches(
     'on a CPU, the validation of recurrent models squeezes the model inputs in place',
-    (VideoRecurrentModel, 'feed_data', '92abff731d2089cb'),
+    (VideoRecurrentModel, 'feed_data', stock_hash('SRModel.feed_data')),
 )
 def _keep_dimensions(original: Function, self: BaseModel, data: dict[str, Any]) -> None:
     original(self, data)
@@ -59,8 +60,8 @@ def _keep_dimensions(original: Function, self: BaseModel, data: dict[str, Any]) 
 
 @patches(
     'the Real-ESRGAN models move their filters to CUDA even on a CPU',
-    (RealESRGANModel, '__init__', '18f57fd1f227378c'),
-    (RealESRNetModel, '__init__', 'd156b605f16a5c8a'),
+    (RealESRGANModel, '__init__'),
+    (RealESRNetModel, '__init__'),
 )
 def _keep_filters_on_cpu(original: Function, self: BaseModel, opt: dict[str, Any]) -> None:
     filters = [original.__globals__[name] for name in ('DiffJPEG', 'USMSharp')] if opt['num_gpu'] == 0 else []
@@ -75,8 +76,8 @@ def _keep_filters_on_cpu(original: Function, self: BaseModel, opt: dict[str, Any
 
 @patches(
     'the Real-ESRGAN models allocate their pool of samples on CUDA even on a CPU, and reject most batch sizes',
-    (RealESRGANModel, '_dequeue_and_enqueue', 'ee6af355f65e46e0'),
-    (RealESRNetModel, '_dequeue_and_enqueue', 'ee6af355f65e46e0'),
+    (RealESRGANModel, '_dequeue_and_enqueue'),
+    (RealESRNetModel, '_dequeue_and_enqueue'),
 )
 def _keep_pool_on_cpu(original: Function, self: BaseModel) -> None:
     if not hasattr(self, 'queue_lr') and (missing := -self.queue_size % len(self.lq)):
@@ -90,7 +91,7 @@ def _keep_pool_on_cpu(original: Function, self: BaseModel) -> None:
 
 @patches(
     'filter2D fails for a batch that is not contiguous, as after the JPEG compression of Real-ESRGAN on a CPU',
-    (from_basicsr('utils.img_process_util'), 'filter2D', '4707b63df8fd0710'),
+    (from_basicsr('utils.img_process_util'), 'filter2D'),
     install=replace_everywhere,
 )
 def _filter_any_layout(original: Function, img: torch.Tensor, kernel: torch.Tensor) -> torch.Tensor:

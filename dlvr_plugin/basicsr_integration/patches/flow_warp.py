@@ -11,7 +11,7 @@ from dlvr_plugin.core.basicsr_api import from_basicsr
 
 @patches(
     'the pixel grid is rounded beyond 256 in bfloat16, and beyond 2048 in float16',
-    (from_basicsr('archs.arch_util'), 'flow_warp', '98bafb34ab88e289'),
+    (from_basicsr('archs.arch_util'), 'flow_warp'),
     install=replace_everywhere,
 )
 def _warp_in_float32(original: Function, x: Tensor, *args: Any, **kwargs: Any) -> Tensor:

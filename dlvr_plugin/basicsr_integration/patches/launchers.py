@@ -91,6 +91,6 @@ def _first_host(node_list: str) -> str:
 _PYTORCH = 'the pytorch launcher divides by the GPU count (zero on a CPU) and uses RANK instead of LOCAL_RANK'
 _SLURM = 'the slurm launcher divides by the GPU count (zero on a CPU), and gives all jobs the same port'
 PATCHES = (
-    Patch(_PYTORCH, dist_util, '_init_dist_pytorch', '62715950e27db48a', lambda broken: init_dist_pytorch),
-    Patch(_SLURM, dist_util, '_init_dist_slurm', '2200d6592da3bb85', lambda broken: init_dist_slurm),
+    Patch(_PYTORCH, dist_util, '_init_dist_pytorch', lambda broken: init_dist_pytorch),
+    Patch(_SLURM, dist_util, '_init_dist_slurm', lambda broken: init_dist_slurm),
 )

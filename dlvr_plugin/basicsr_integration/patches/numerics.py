@@ -65,7 +65,7 @@ def _check_offsets(dcn: Any, offset: Tensor) -> None:
 
 @patches(
     'the EMA network never updates its buffers',
-    (BaseModel, 'model_ema', '7b5ae0de0ef20c71'),
+    (BaseModel, 'model_ema'),
 )
 def _average_buffers(original: Function, self: BaseModel, decay: float = 0.999) -> None:
     original(self, decay)
@@ -80,5 +80,5 @@ _CONVOLUTION = (
 )
 PATCHES = (
     *_average_buffers,
-    Patch(_CONVOLUTION, DCNv2Pack, 'forward', '26047868ec3664ba', lambda broken: forward_dcn),
+    Patch(_CONVOLUTION, DCNv2Pack, 'forward', lambda broken: forward_dcn),
 )

@@ -17,10 +17,11 @@ from dlvr_plugin.basicsr_integration.patch import replace_everywhere
 from dlvr_plugin.clips.lmdb_records import RawRecord, RecordMap, is_raw, open_environment, prefetch
 from dlvr_plugin.core.basicsr_api import from_basicsr, hash_source, is_missing
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.stock_functions import stock_hash
 
 reds_dataset, img_util = from_basicsr('data.reds_dataset'), from_basicsr('utils.img_util')
 LmdbBackend = from_basicsr('utils.file_client', 'LmdbBackend')
-_STOCK_CROP = 'acafc71b88e4788d'  # paired_random_crop in BasicSR 1.4.2
+_STOCK_CROP = stock_hash('paired_random_crop')
 
 
 @functools.cache
@@ -52,7 +53,8 @@ def _sharing_environments() -> Iterator[None]:
 
 def _map_lmdb_records() -> None:
     original_init, original_get = LmdbBackend.__init__, LmdbBackend.get
-    is_stock = hash_source(original_get) == 'cb730943e663116c'  # a fork's version may translate keys or records
+    # A fork's version may translate keys or records.
+    is_stock = hash_source(original_get) == stock_hash('LmdbBackend.get')
 
     @functools.wraps(original_init)
     def init(self: Any, *args: Any, **kwargs: Any) -> None:

@@ -149,7 +149,7 @@ def _translate_key(content: dict[str, Any], path: str | Path, key: str | None) -
     return default
 
 
-@patches('the best metrics are lost when resuming', (BaseModel, 'resume_training', 'fabd7c110d28e89a'))
+@patches('the best metrics are lost when resuming', (BaseModel, 'resume_training'))
 def _remember_best_metrics(original: Function, self: BaseModel, resume_state: dict[str, Any]) -> None:
     original(self, resume_state)
     if resume_state.get('best_metric_results'):
@@ -162,8 +162,13 @@ _LOADING = (
     'and validation use different weights, and EMA cannot be initialized from published weights'
 )
 PATCHES = (
-    Patch(_PARTS, BaseModel, 'save_network', '8fa233751a8a5e10', lambda broken: save_network),
-    Patch(_PARTS, BaseModel, 'save_training_state', '41bdf662eb9ddbfc', lambda broken: save_training_state),
-    Patch(_LOADING, BaseModel, 'load_network', 'eea528add512259a', lambda broken: load_network),
+    Patch(_PARTS, BaseModel, 'save_network', lambda broken: save_network),
+    Patch(
+        _PARTS,
+        BaseModel,
+        'save_training_state',
+        lambda broken: save_training_state,
+    ),
+    Patch(_LOADING, BaseModel, 'load_network', lambda broken: load_network),
     *_remember_best_metrics,
 )

@@ -20,6 +20,7 @@ from dlvr_plugin.archs import edvr_parts
 from dlvr_plugin.basicsr_integration.patch import log_skipped, note_skipped
 from dlvr_plugin.core.basicsr_api import from_basicsr, hash_source, is_missing
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.stock_functions import STOCK_FUNCTIONS, stock_hash
 from dlvr_plugin.core.versions import has_fused_adam
 from dlvr_plugin.options.registered import OPTIMIZERS
 
@@ -27,7 +28,7 @@ EDVR = from_basicsr('archs.edvr_arch', 'EDVR')
 
 
 _BASICSR_GET_OPTIMIZER = getattr(BaseModel, 'get_optimizer', None)
-_STOCK_GET_OPTIMIZER = ('303bb6afa1d2f344', '5ed556d407824b52')  # BasicSR 1.4.2 and master
+_STOCK_GET_OPTIMIZER = STOCK_FUNCTIONS['BaseModel.get_optimizer'][1:]
 
 
 def get_optimizer(self: BaseModel, optim_type: str, params: Iterable[Any], lr: float, **kwargs: Any) -> Optimizer:
@@ -67,7 +68,10 @@ def get_current_log(self: BaseModel) -> dict[str, float]:
 
 
 # These two only work as a pair. The values are the source hashes of the methods that they replace.
-_LOSS_PATCHES: dict[Any, str] = {reduce_loss_dict: 'df6f00573416ba82', get_current_log: '2cb4ed8b8a0eb4d9'}
+_LOSS_PATCHES: dict[Any, str] = {
+    reduce_loss_dict: stock_hash('BaseModel.reduce_loss_dict'),
+    get_current_log: stock_hash('BaseModel.get_current_log'),
+}
 
 
 def add_optimizers() -> None:

@@ -38,7 +38,5 @@ def _with_own_convolution(forward: Function) -> Function:
 _CONVOLUTION = 'the deformable convolution is slow on a CPU, and crashes on NaN offsets'
 PATCHES = (
     *_complete,
-    Patch(
-        _CONVOLUTION, basicvsrpp.SecondOrderDeformableAlignment, 'forward', '906a3b6ae4b8d206', _with_own_convolution
-    ),
+    Patch(_CONVOLUTION, basicvsrpp.SecondOrderDeformableAlignment, 'forward', _with_own_convolution),
 )

@@ -30,9 +30,9 @@ _SET_AFTER_LOADING = ('mean', 'std')  # buffers of SpyNet
 
 @patches(
     'subnetworks load weight files without validating them',
-    (SpyNet, '__init__', '66174f5d2adb4202'),
-    (EDVRFeatureExtractor, '__init__', 'f37692bdac7901a5'),
-    (SPyNetTOF, '__init__', '6d175c04c11d9588'),
+    (SpyNet, '__init__'),
+    (EDVRFeatureExtractor, '__init__'),
+    (SPyNetTOF, '__init__'),
 )
 def _load_by_reader(original: Function, self: nn.Module, *args: Any, **kwargs: Any) -> None:
     bound = inspect.signature(original).bind(self, *args, **kwargs)
@@ -47,7 +47,7 @@ def _load_by_reader(original: Function, self: nn.Module, *args: Any, **kwargs: A
         self.load_state_dict(weights, strict=False)
 
 
-@patches('DFDNet loads its face dictionary without validating it', (DFDNet, '__init__', 'ac07ad72f92a9ad4'))
+@patches('DFDNet loads its face dictionary without validating it', (DFDNet, '__init__'))
 def _validate_dictionary(original: Function, self: nn.Module, *args: Any, **kwargs: Any) -> None:
     read_checkpoint(inspect.signature(original).bind(self, *args, **kwargs).arguments['dict_path'])
     original(self, *args, **kwargs)
@@ -55,7 +55,7 @@ def _validate_dictionary(original: Function, self: nn.Module, *args: Any, **kwar
 
 @patches(
     "the perceptual loss's VGG unpickles any cached file, which can execute code",
-    (VGGFeatureExtractor, '__init__', 'f4aad6d51fc1113d'),
+    (VGGFeatureExtractor, '__init__'),
 )
 def _load_vgg_by_reader(original: Function, self: nn.Module, *args: Any, **kwargs: Any) -> None:
     bound = inspect.signature(original).bind(self, *args, **kwargs)

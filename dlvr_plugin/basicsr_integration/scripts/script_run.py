@@ -51,6 +51,7 @@ from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.log import open_script_log
 from dlvr_plugin.core.run_devices import check_devices, describe_devices, requesting_gpus, resolve_devices
 from dlvr_plugin.core.run_resources import RUN_RESOURCES, close_with_caller
+from dlvr_plugin.core.stock_functions import stock_hash
 from dlvr_plugin.core.system import LESS_MEMORY, is_out_of_memory
 from dlvr_plugin.core.user_modules import load_user_classes
 from dlvr_plugin.data.clip_frames import disable_clip_caches
@@ -68,9 +69,9 @@ from dlvr_plugin.training.progress import init_wandb_logger
 from dlvr_plugin.weights.held_losses import log_recipes
 from dlvr_plugin.weights.training_state import remove_old_states
 
-_STOCK_TRAINING_LOOP = '01b7aebcd600c859'  # train_pipeline in BasicSR 1.4.2 and master
-_STOCK_TEST_LOOP, _STOCK_WANDB = '3746b1dd9ed0f5ad', 'd072907eba99bb93'
-_STOCK_SAMPLER = '5fbe7528598cc4d4'  # EnlargedSampler.__iter__ in BasicSR 1.4.2 and master
+_STOCK_TRAINING_LOOP = stock_hash('train_pipeline')
+_STOCK_TEST_LOOP, _STOCK_WANDB = stock_hash('test_pipeline'), stock_hash('init_wandb_logger')
+_STOCK_SAMPLER = stock_hash('EnlargedSampler.__iter__')
 
 
 def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: FrameType) -> Any:
