@@ -128,6 +128,8 @@ def _check_reds(options: Mapping[str, Any]) -> None:
     ``REDSDataset`` and ``REDSRecurrentDataset`` assume both without checking.
     """
     kind, num_frame, gt_size = (options[name] for name in ('type', 'num_frame', 'gt_size'))
+    if (kind, num_frame) == ('REDSRecurrentDataset', 1):
+        raise InvalidValueError(f'num_frame must be at least 2 for {kind}, got 1. For single frames, use ClipDataset.')
     step = max(options.get('interval_list') or [1])
     reach = (num_frame - 1) * step + 1 if kind == 'REDSDataset' else num_frame * step
     if reach > _REDS_LENGTH:

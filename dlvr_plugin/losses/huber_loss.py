@@ -46,8 +46,8 @@ class HuberLoss(nn.Module):
             A scalar tensor, or a tensor with the shape of ``pred`` if ``reduction`` is 'none'.
 
         Raises:
-            InvalidValueError: If a window has an even number of frames, or the shapes differ in another way. Only a
-                constant, a gray target, or one target for the whole batch is broadcast.
+            InvalidValueError: If a window has an even number of frames, or the shapes differ in another way. The
+                target is broadcast, except over the frames of a clip. The output is never broadcast.
         """
         target = target_of('HuberLoss', pred, target)
         if not _is_unambiguous(pred, target):
@@ -59,10 +59,10 @@ class HuberLoss(nn.Module):
 
 
 def _is_unambiguous(pred: Tensor, target: Tensor) -> bool:
-    if target.numel() == 1 or (pred.dim() <= 4 and target.shape == pred.shape[1:]):
+    sides = zip(reversed(pred.shape), reversed(target.shape), strict=False)
+    if any(b not in (1, a) for a, b in sides) or any(side != 1 for side in target.shape[: -pred.dim() or None]):
+        return False
+    if pred.dim() != 5 or target.dim() < 4 or target.shape[-2:] == (1, 1):
         return True
-    if pred.shape == (1, *target.shape) or target.shape == (1, *pred.shape):
-        return True
-    shared = (0, pred.dim() - 3)  # the batch and the channels
-    sides = enumerate(zip(pred.shape, target.shape, strict=False))
-    return pred.dim() == target.dim() and all(a == b or (b == 1 and dim in shared) for dim, (a, b) in sides)
+    may_be_batch = target.dim() == 4 and len(target) == len(pred) > 1  # of center frames, instead of one clip
+    return target.shape[-4] == pred.shape[1] and not may_be_batch

@@ -91,6 +91,7 @@ class Training:
                 start_iter=self.position.current_iter,
                 total_iter=self.total_iter,
             )
+        self._train_set = getattr(loader.dataset, 'dataset', None)
         self.val_loaders = val_loaders or build_val_loaders(opt, given)
         with naming_sections(given):
             self.model: Any = build_model(opt)  # a BasicSR model, which may also implement ``protocols``
@@ -119,6 +120,7 @@ class Training:
             check_start(
                 self.model,
                 self.val_loaders if self.opt.get('val') is not None else {},
+                train_set=self._train_set,
                 pairs=pairs,
                 trial_step=self._take_trial_step,
                 naming=self._naming,

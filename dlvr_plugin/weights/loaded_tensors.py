@@ -10,6 +10,7 @@ from torch import Tensor, nn
 from dlvr_plugin.core.errors import CheckpointError
 
 _RECORDS = 'dlvr_partial_loads'  # the attribute of the model
+_UNUSED = 'dlvr_unused_tensors'
 
 
 class PartialLoad(NamedTuple):
@@ -23,8 +24,12 @@ class PartialLoad(NamedTuple):
 
 
 def record_load(model: Any, letter: str, net: nn.Module, weights: Mapping[str, Tensor], path: str | Path) -> None:
-    """Remember which parameters of ``net_LETTER`` the last loaded ``weights`` did not contain."""
-    parameters = dict(net.named_parameters())
+    """Remember which parameters of ``net_LETTER`` the last loaded ``weights`` did not contain, and the surplus."""
+    parameters, known = dict(net.named_parameters()), net.state_dict().keys()
+    # Further parts, such as a head for training, are harmless. Further blocks of an existing part are not.
+    parts = {name.partition('.')[0] for name in parameters}
+    unused = [name for name in weights if name not in known and name.partition('.')[0] in parts]
+    vars(model).setdefault(_UNUSED, {})[letter] = path, [name for name in unused if name.endswith('.weight')]
     missing = [name for name, each in parameters.items() if name not in weights or weights[name].shape != each.shape]
     records = vars(model).setdefault(_RECORDS, {})
     is_completing = records.pop(letter, None) is not None  # a custom model may load several files
@@ -42,7 +47,7 @@ def partial_loads(model: Any) -> dict[str, PartialLoad]:
 
 
 def describe_partial_loads(model: Any) -> Iterator[str]:
-    """Yield a warning for each network with missing tensors in a test, or with mostly missing tensors in training.
+    """Yield a warning for each network with missing or unused tensors in a test, or mostly missing ones in training.
 
     Raises:
         CheckpointError: If the checkpoint of the generator has supplied no tensor.
@@ -60,6 +65,13 @@ def describe_partial_loads(model: Any) -> Iterator[str]:
             yield f'{found} The other tensors are random, so the scores are wrong. To test it, {fix}'
         elif 2 * load.supplied <= load.total:
             yield f'{found} The other tensors are trained from scratch. If that is not intended, {fix}'
+    path, unused = vars(model).get(_UNUSED, {}).get('g', ('', ()))
+    if unused and not model.opt['is_train'] and 'g' not in partial_loads(model):
+        yield (
+            f'path.pretrain_network_g: {path} has {len(unused)} layers that are missing from network_g, such as '
+            f'{unused[0]}, so the scores are not for that model. Match network_g to the checkpoint, and set '
+            'path.strict_load_g: true.'
+        )
 
 
 @torch.no_grad()

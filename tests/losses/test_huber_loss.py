@@ -70,7 +70,12 @@ def test_restored_frame_with_a_time_axis_is_compared_with_its_center_frame(frame
 
 @pytest.mark.parametrize(
     ('output', 'gt'),
-    [((1, 1, 8, 8), (1, 3, 8, 8)), ((1, 5, 3, 8, 8), (1, 3, 8, 8)), ((2, 5, 3, 8, 8), (2, 1, 3, 8, 8))],
+    [
+        ((1, 1, 8, 8), (1, 3, 8, 8)),
+        ((1, 5, 3, 8, 8), (1, 3, 8, 8)),
+        ((2, 5, 3, 8, 8), (2, 1, 3, 8, 8)),
+        ((2, 2, 3, 8, 8), (2, 3, 8, 8)),
+    ],
 )
 def test_shapes_that_would_compare_the_wrong_values_are_rejected(output, gt):
     with pytest.raises(ValueError, match=re.escape(str(gt))):
@@ -78,7 +83,7 @@ def test_shapes_that_would_compare_the_wrong_values_are_rejected(output, gt):
 
 
 @pytest.mark.filterwarnings('ignore:Using a target size')
-@pytest.mark.parametrize('shape', [(), (3, 8, 8), (1, 3, 8, 8), (2, 1, 8, 8)])
+@pytest.mark.parametrize('shape', [(), (3, 8, 8), (1, 3, 8, 8), (2, 1, 8, 8), (2, 3, 1, 1), (8, 8)])
 def test_constant_gray_and_shared_targets_are_broadcast(shape):
     output, gt = torch.rand(2, 3, 8, 8), torch.rand(shape)
     assert HuberLoss()(output, gt) == HuberLoss()(output, gt.expand_as(output))

@@ -3,6 +3,7 @@
 import argparse
 import ast
 import re
+import traceback
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -135,8 +136,11 @@ def read_num_gpu(argv: Sequence[str]) -> object:
     return None
 
 
-def report_option_problems(argv: Sequence[str]) -> None:
-    """Log the problems in the option file and the overrides of a script that has failed."""
+def report_option_problems(argv: Sequence[str], failure: BaseException | None = None) -> None:
+    """Log the problems in the option file and the overrides of a script that has failed.
+
+    A file without the plugin's classes may have a fork's options, so only the keys that ``failure`` mentions count.
+    """
     args = _read_arguments(argv)
     if args.opt is None:
         return
@@ -147,6 +151,14 @@ def report_option_problems(argv: Sequence[str]) -> None:
         if uses_plugin(document.value):
             num_gpu = None if gpus_of_run() else 0  # BasicSR runs with fewer GPUs, but not with none
             check_options(document, is_train=is_training(document.value), num_gpu=num_gpu)
+        elif failure is not None:
+            words = set(re.findall(r'\w+', ''.join(traceback.format_exception(failure, limit=-1, chain=False))))
+            _, found = find_problems(document.value, is_train=is_training(document.value))
+            refuse(document, [each for each in found if each.key and each.key[-1] in words])
+            if isinstance(failure, KeyError) and failure.args == ('suffix',):
+                get_logger().error(
+                    "BasicSR's own loop requires val.suffix. Set it to ~ to name the images after the run."
+                )
     except UnicodeDecodeError as error:
         get_logger().error(f'BasicSR cannot decode {args.opt} as {error.encoding}. Save it as plain ASCII text.')
     except OptionsError as problems:

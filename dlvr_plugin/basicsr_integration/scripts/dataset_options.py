@@ -30,6 +30,8 @@ def build_explained_dataset(
         if isinstance(error, UserError) or not (name := _find_missing(options, error)):
             if problem := _find_layout_problem(options):
                 raise problem from error
+            if isinstance(error, AssertionError) and str(error).partition(' ')[0] in options:
+                raise InvalidValueError(f'datasets.{section}.{error}') from error  # BasicSR starts with the key
             raise
         key = ('datasets', section, name)
         raise InvalidValueError(

@@ -4,6 +4,7 @@ Argument parsing, output paths and the start check are always patched in. The da
 safeguards are only added if the option file uses the plugin.
 """
 
+import re
 import sys
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -47,7 +48,7 @@ from dlvr_plugin.basicsr_integration.scripts.run_folders import (
 )
 from dlvr_plugin.core.basicsr_api import get_logger, hash_source, source_of
 from dlvr_plugin.core.command import explain_environment, report_error
-from dlvr_plugin.core.errors import UserError
+from dlvr_plugin.core.errors import DataError, UserError
 from dlvr_plugin.core.log import open_script_log
 from dlvr_plugin.core.run_devices import check_devices, describe_devices, requesting_gpus, resolve_devices
 from dlvr_plugin.core.run_resources import RUN_RESOURCES, close_with_caller
@@ -55,7 +56,8 @@ from dlvr_plugin.core.stock_functions import stock_hash
 from dlvr_plugin.core.system import LESS_MEMORY, is_out_of_memory
 from dlvr_plugin.core.user_modules import load_user_classes
 from dlvr_plugin.data.clip_frames import disable_clip_caches
-from dlvr_plugin.evaluation.start.check import check_start
+from dlvr_plugin.evaluation.start.check import Pairs, check_start
+from dlvr_plugin.evaluation.start.step_watch import is_stock
 from dlvr_plugin.evaluation.validation import validate
 from dlvr_plugin.evaluation.validation_metrics import load_metrics
 from dlvr_plugin.options.arguments import check_launcher
@@ -203,17 +205,27 @@ class _PlainRun:
         self._opt, self._notes, self._capabilities = opt, notes, capabilities
         self._val_loaders: dict[str, Any] = {}
         self._warnings = list(warnings)
+        self._train_set: Any = None
 
     def adapt(self, script: dict[str, Any]) -> None:
         """Wrap the functions that the BasicSR script has."""
         script.update({name: _Adapter(each, script[name]) for name, each in self._adapters().items() if name in script})
 
     def _adapters(self) -> dict[str, Callable[..., Any]]:
-        return {'build_dataloader': self.build_dataloader, 'build_model': self.build_model}
+        prefetchers = dict.fromkeys(('CPUPrefetcher', 'CUDAPrefetcher'), self._build_prefetcher)
+        return {'build_dataloader': self.build_dataloader, 'build_model': self.build_model, **prefetchers}
+
+    def _build_prefetcher(self, build: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+        prefetcher = build(*args, **kwargs)
+        if self._capabilities.has_safeguards and is_stock(type(self._train_set)):
+            prefetcher.next, prefetcher.reset = (partial(_load, each) for each in (prefetcher.next, prefetcher.reset))
+        return prefetcher
 
     def build_dataloader(self, build: Callable[..., Any], dataset: Any, options: Any, *args: Any, **kwargs: Any) -> Any:
         loader = build(dataset, options, *args, **kwargs)
-        if options.get('phase') != 'train':
+        if options.get('phase') == 'train':
+            self._train_set = dataset
+        else:
             sections = (key for key, each in self._opt['datasets'].items() if each is options)
             self._val_loaders[next(sections, f'{options.get("phase")} {len(self._val_loaders) + 1}')] = loader
         return loader
@@ -222,9 +234,10 @@ class _PlainRun:
         """Build and check the model. A modified script may use it in any way, so its data is not sampled."""
         for warning in self._warnings:
             get_logger().warning(warning)
-        model, is_stock = _build_plain_model(build, opt), self._capabilities.has_safeguards
-        loaders = self._val_loaders if is_stock and opt.get('val') is not None else {}
-        check_start(model, loaders, pairs='known' if is_stock else 'none', has_own_loop=True)
+        model, is_unmodified = _build_plain_model(build, opt), self._capabilities.has_safeguards
+        loaders = self._val_loaders if is_unmodified and opt.get('val') is not None else {}
+        pairs: Pairs = 'known' if is_unmodified else 'none'
+        check_start(model, loaders, train_set=self._train_set, pairs=pairs, has_own_loop=True)
         return model
 
 
@@ -260,7 +273,7 @@ class _ScriptRun(_PlainRun):
         model.validation = partial(validate, model)
         if opt['is_train']:
             reject_misplaced_losses(opt, model)
-        check_start(model, self._val_loaders if opt.get('val') is not None else {})
+        check_start(model, self._val_loaders if opt.get('val') is not None else {}, train_set=self._train_set)
         if self._training:
             self._training.attach(model, list(self._val_loaders.values()))
         elif opt['is_train'] and not opt.get('rank') and (keep_last := (opt.get('logger') or {}).get('keep_last')):
@@ -294,6 +307,17 @@ class _Adapter(partial[Any]):
 def restore_functions(script: dict[str, Any]) -> None:
     """Restore a script's original functions, in case an earlier run in the same process replaced them."""
     script.update({name: each.args[0] for name, each in script.items() if isinstance(each, _Adapter)})
+
+
+def _load(load: Callable[[], Any]) -> Any:
+    """Report the errors with which BasicSR's crop rejects a pair as the user's, together with their options."""
+    try:
+        return load()
+    except ValueError as error:
+        if found := re.findall(r'(?:Scale mismatches|LQ \(.*\) is smaller).*', str(error).replace("', '", '')):
+            option = 'scale' if found[-1].startswith('Scale') else 'datasets.train.gt_size'
+            raise DataError(f'Check {option}, because a training pair does not fit it: {found[-1]}') from error
+        raise
 
 
 def _save_and_prune(
@@ -332,7 +356,7 @@ def _shorten_user_errors() -> None:
             may_be_options = isinstance(error, Exception)
         if may_be_options:
             with suppress(Exception):  # a second traceback would hide the first
-                report_option_problems(sys.argv[1:])
+                report_option_problems(sys.argv[1:], error)
 
     if sys.excepthook is sys.__excepthook__:
         sys.excepthook = hook

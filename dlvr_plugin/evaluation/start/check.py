@@ -4,6 +4,7 @@ It judges outcomes: the loaded tensors, the output for a few crops, the first va
 changes no weight, random state or sample order. It rejects only a run that has failed, or has loaded no tensor.
 """
 
+import os
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import partial
@@ -17,26 +18,37 @@ from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.random_state import random_states_kept
 from dlvr_plugin.core.registries import DATASET_REGISTRY
+from dlvr_plugin.evaluation.start.loop_fit import explain_loop
 from dlvr_plugin.evaluation.start.network_fit import explain_by_spec, explain_by_trial
-from dlvr_plugin.evaluation.start.pairs import NUM_FRAMES, read_short_sample, training_pairs, validation_pairs
+from dlvr_plugin.evaluation.start.pairs import (
+    NUM_FRAMES,
+    Pair,
+    isolated,
+    read_short_sample,
+    training_pairs,
+    validation_pairs,
+)
 from dlvr_plugin.evaluation.start.starting_point import compare_pairs
 from dlvr_plugin.evaluation.start.step_errors import may_be_misfit, report_broadcasts
-from dlvr_plugin.evaluation.start.step_watch import has_stock_methods, is_stock, watch_first_steps
+from dlvr_plugin.evaluation.start.step_watch import VALIDATION_METHODS, has_stock_methods, is_stock, watch_first_steps
 from dlvr_plugin.evaluation.validation import repeat_start_warning, try_validation
+from dlvr_plugin.options.set_names import repeats_earlier_set
 from dlvr_plugin.weights.loaded_tensors import describe_partial_loads, partial_loads
 
 Pairs = Literal['none', 'known', 'all']
-# Building these again is cheap and has no side effects.
+# Building or copying these again is cheap and has no side effects.
 _KNOWN_TRAINING_SETS = (
     *('ClipDataset', 'PairedImageDataset', 'REDSDataset', 'REDSRecurrentDataset'),
     *('Vimeo90KDataset', 'Vimeo90KRecurrentDataset'),
 )
+_PLAIN_TESTS = ('SRModel.test', 'VideoRecurrentModel.test')  # others may pad the frames, as SwinIRModel does
 
 
 def check_start(
     model: Any,
     loaders: Mapping[str, Any],
     *,
+    train_set: Any = None,
     pairs: Pairs = 'known',
     has_own_loop: bool = False,
     trial_step: Callable[[], object] | None = None,
@@ -50,6 +62,7 @@ def check_start(
     Args:
         model: A BasicSR model.
         loaders: The validation or test loaders, by their key in ``datasets``.
+        train_set: The training dataset, which is not read itself.
         pairs: The datasets on which the generator is compared with plain upscaling. With 'known', a custom training
             set is not built a second time.
         has_own_loop: Whether the model validates with its own loop instead of the plugin's.
@@ -76,7 +89,7 @@ def check_start(
         model.validation = partial(_validate_and_explain, model, model.validation, dict(loaders))
     has_generator = isinstance(vars(model).get('net_g'), nn.Module) and isinstance(model.opt.get('network_g'), Mapping)
     # One mismatch also causes the later ones, which would only name wrong causes.
-    if has_generator and (mismatch := _check_options(model) or _compare_with_data(model, loaders, pairs)):
+    if has_generator and (mismatch := _check_options(model) or _compare_with_data(model, loaders, train_set, pairs)):
         _warn(model.start_warnings, mismatch)
 
 
@@ -113,17 +126,18 @@ def _check_options(model: Any) -> str | None:
     return None
 
 
-def _compare_with_data(model: Any, loaders: Mapping[str, Any], pairs: Pairs) -> str | None:
+def _compare_with_data(model: Any, loaders: Mapping[str, Any], train_set: Any, pairs: Pairs) -> str | None:
     """Return the first mismatch between the inputs, the output of the starting model and the ground truth."""
     opt = model.opt
     if pairs == 'none' or opt['path'].get('resume_state') or opt.get('rank'):
         return None
-    is_callable = spec_of(opt['network_g']) is not None or has_stock_methods(model)
+    is_known = spec_of(opt['network_g']) is not None
+    is_callable = has_stock_methods(model, *('feed_data', 'test') * is_known)  # these may convert the frames
     is_trained = _has_weights(opt) and 'g' not in partial_loads(model)
     net = model.get_bare_model(model.net_g) if is_trained and is_callable else None
-    samplers = {section: partial(validation_pairs, opt, loader.dataset) for section, loader in loaders.items()}
+    samplers = {section: partial(_sample_validation_set, opt, loader.dataset) for section, loader in loaders.items()}
     if opt['is_train'] and (pairs == 'all' or opt['datasets']['train'].get('type') in _KNOWN_TRAINING_SETS):
-        samplers = {'train': partial(training_pairs, opt), **samplers}
+        samplers = {'train': partial(training_pairs, opt, train_set), **samplers}
     for section, sample in samplers.items():
         try:
             if net is not None or opt['datasets'][section].get('dataroot_lq'):
@@ -134,12 +148,24 @@ def _compare_with_data(model: Any, loaders: Mapping[str, Any], pairs: Pairs) -> 
     return None
 
 
+def _readable(dataset: Any) -> Any:
+    """Return a dataset that the check may read. A custom one may sample its degradation from its own generator."""
+    return dataset if is_stock(type(dataset)) else isolated(dataset)
+
+
+def _sample_validation_set(opt: Mapping[str, Any], dataset: Any) -> list[Pair]:
+    return validation_pairs(opt, _readable(dataset))
+
+
 def _find_misfit(model: Any, section: str, dataset: Any, *, is_padded: bool = False) -> str | None:
     """Return how the generator differs from the first sample of a validation set, or None if that is unknown."""
     try:
         spec = spec_of(model.opt['network_g'])
         with random_states_kept():
-            sample = read_short_sample(dataset, 0, max(NUM_FRAMES, spec.min_frames if spec else 1))
+            sample = read_short_sample(_readable(dataset), 0, max(NUM_FRAMES, spec.min_frames if spec else 1))
+        is_plain = not is_padded and has_stock_methods(model, *VALIDATION_METHODS) and is_stock(type(dataset))
+        if is_plain and (conflict := explain_loop(model, section, dataset, sample)):
+            return conflict
         lq, gt = sample['lq'][None].to(model.device), sample['gt'][None] if torch.is_tensor(sample.get('gt')) else None
         if getattr(model, 'generator_type', None) == 'image' and lq.dim() == 5:  # the model selects the middle frame
             lq = lq[:, 0]
@@ -148,7 +174,9 @@ def _find_misfit(model: Any, section: str, dataset: Any, *, is_padded: bool = Fa
         gt = gt if (model.opt.get('val') or {}).get('metrics') else None
         net = model.get_bare_model(model.net_g)
         by_spec = explain_by_spec(model.opt, section, lq.shape)
-        return by_spec or explain_by_trial(model.opt, section, net, lq, gt, is_padded=is_padded)
+        if by_spec or not (is_padded or model.test.__qualname__ in _PLAIN_TESTS):
+            return by_spec
+        return explain_by_trial(model.opt, section, net, lq, gt, is_padded=is_padded)
     except Exception:  # a failed explanation must neither stop the run nor hide its error
         return None
 
@@ -158,9 +186,27 @@ def _explaining_validation(model: Any, section: str, dataset: Any, *, is_padded:
     try:
         yield
     except Exception as error:
-        if may_be_misfit(model, error) and (problem := _find_misfit(model, section, dataset, is_padded=is_padded)):
+        # BasicSR's loops fail with any kind of exception on a sample of another kind.
+        is_of_loop = not is_padded and isinstance(error, (LookupError, AttributeError, TypeError, NotImplementedError))
+        is_of_loop &= has_stock_methods(model, *VALIDATION_METHODS)
+        is_suspect = is_of_loop or may_be_misfit(model, error)
+        if is_suspect and (problem := _find_misfit(model, section, dataset, is_padded=is_padded)):
             raise InvalidValueError(problem) from error
         raise
+
+
+@contextmanager
+def _saving_apart(opt: Mapping[str, Any], dataset: Any) -> Iterator[None]:
+    """Give a set its own folder if it would replace another's images, because SRModel omits its name in training."""
+    name, paths = str(getattr(dataset, 'opt', {}).get('name')), opt['path']
+    if not (opt['is_train'] and repeats_earlier_set(opt['datasets'], name) and (root := paths.get('visualization'))):
+        yield
+        return
+    paths['visualization'] = os.path.join(root, name)
+    try:
+        yield
+    finally:
+        paths['visualization'] = root
 
 
 def _validate_and_explain(
@@ -170,7 +216,8 @@ def _validate_and_explain(
     section = next((key for key, each in loaders.items() if each is loader), None)
     if section is None:
         return validate(*args, **kwargs)
-    with _explaining_validation(model, section, loaders[section].dataset, is_padded=False):
+    dataset = loaders[section].dataset
+    with _explaining_validation(model, section, dataset, is_padded=False), _saving_apart(model.opt, dataset):
         result = validate(*args, **kwargs)
     repeat_start_warning(model)
     return result

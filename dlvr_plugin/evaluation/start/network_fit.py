@@ -103,8 +103,15 @@ def describe_output(
         f'network_g turns inputs of {sizes[0]} pixels (h x w) into {sizes[1]}, but the ground truth of '
         f'datasets.{section} has {sizes[2]}.'
     )
-    if (scale := round(gt[-1] / lq[-1])) == round(output[-1] / lq[-1]):
+    scale, of_network = round(gt[-1] / lq[-1]), round(output[-1] / lq[-1])
+    if scale == of_network and section == 'train':
+        return f'{found} Set datasets.train.gt_size to a multiple of {scale}.'
+    if scale == of_network:
         return f'{found} Crop dataroot_gt to {scale} times the size of dataroot_lq, or use type: ClipTestDataset.'
+    if scale == opt.get('scale') and value_at(opt, ('datasets', section, 'type')) == 'PairedImageDataset':
+        return (
+            f'{found} That dataset crops its ground truth by scale. Set scale and network_g to the scale of the data.'
+        )
     return (
         f'{found} Set scale and network_g to the scale of the data, which is {gt[-1] / lq[-1]:.3g}, or check '
         f'dataroot_lq and dataroot_gt.{_advise_on_edvr(opt, scale=scale)}'

@@ -1,14 +1,18 @@
 """Samples a few small, detailed pairs of input and ground truth from a training or test set."""
 
+import io
+import pickle
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from copy import deepcopy
 from itertools import islice, product
+from types import FunctionType, ModuleType
 from typing import Any, NamedTuple
 
 import numpy as np
 import torch
 from basicsr.data import build_dataset
+from basicsr.utils import FileClient
 from torch import Tensor
 
 from dlvr_plugin.archs import NetworkSpec, spec_of
@@ -39,15 +43,39 @@ def to_gray_levels(frame: Tensor) -> np.ndarray:
     return frame.float().nan_to_num().clamp(0, 1).mean(0).mul(255).cpu().numpy()
 
 
-def training_pairs(opt: Mapping[str, Any]) -> list[Pair]:
+def isolated(dataset: Any) -> Any:
+    """Return a copy of a dataset that has its own counters and random generators, but shares its arrays and files.
+
+    Raises:
+        Exception: If the dataset contains something else that cannot be pickled.
+    """
+    shared: list[Any] = []
+
+    class Pickler(pickle.Pickler):
+        def persistent_id(self, value: Any) -> int | None:
+            if not isinstance(value, (Tensor, np.ndarray, type, FunctionType, ModuleType, FileClient)):
+                return None
+            shared.append(value)
+            return len(shared) - 1
+
+    class Unpickler(pickle.Unpickler):
+        def persistent_load(self, index: int) -> Any:
+            return shared[index]
+
+    Pickler(file := io.BytesIO()).dump(dataset)
+    return Unpickler(io.BytesIO(file.getvalue())).load()
+
+
+def training_pairs(opt: Mapping[str, Any], built: Any = None) -> list[Pair]:
     """Return samples from all parts of the training set, or none if it does not return pairs.
 
     They come from a second dataset, because reading changes the state of some, such as ``Vimeo90KDataset``.
+    ``built`` is the run's own dataset, if there is one.
     """
     length, pairs = _length_for(spec_of(opt.get('network_g'))), []
     with muted(), random_states_kept():
         seed_cpu(0)
-        dataset = _plain_dataset(opt)
+        dataset = _plain_dataset(opt, built)
         for index in np.linspace(0, len(dataset) - 1, _NUM_CANDIDATES).astype(int).tolist():
             if (pair := _pair_in(dataset[index], length)) is None:
                 return []
@@ -84,7 +112,10 @@ def _length_for(spec: NetworkSpec | None) -> int:
     return max(NUM_FRAMES, spec.min_frames, spec.num_frame or 1) | 1 if spec else NUM_FRAMES
 
 
-def _plain_dataset(opt: Mapping[str, Any]) -> Any:
+def _plain_dataset(opt: Mapping[str, Any], built: Any) -> Any:
+    if type(built).__name__ == 'PairedImageDataset':  # its constructor takes quadratic time
+        (dataset := isolated(built)).opt.update(_UNAUGMENTED)
+        return dataset
     data = {**deepcopy(opt['datasets']['train']), **_UNAUGMENTED, 'scale': opt.get('scale', 1), 'phase': 'train'}
     if data['type'] == 'ClipDataset':
         data.update(_PLAIN_CLIPS)

@@ -11,15 +11,17 @@ from dlvr_plugin.evaluation.start.step_errors import explain_shapes, explaining_
 from dlvr_plugin.losses.target_windows import is_window_of
 from dlvr_plugin.weights.held_losses import learned_losses_of
 
+VALIDATION_METHODS = ('feed_data', 'test', 'validation', 'dist_validation', 'nondist_validation')
+
 
 def is_stock(definition: Any) -> bool:
     """Return True if a class or function belongs to BasicSR or the plugin."""
     return str(getattr(definition, '__module__', '')).startswith(('basicsr.', 'dlvr_plugin.'))
 
 
-def has_stock_methods(model: Any) -> bool:
-    """Return True if no custom class of a model changes the way from a sample to the generator or the losses."""
-    names = {'feed_data', 'test', 'optimize_parameters', 'validation', 'dist_validation', 'nondist_validation'}
+def has_stock_methods(model: Any, *chosen: str) -> bool:
+    """Return True if no custom class overrides these methods, or else any that lead from a sample to the losses."""
+    names = {*chosen} or {'optimize_parameters', *VALIDATION_METHODS}
     return all(is_stock(each) or not names & vars(each).keys() for each in type(model).__mro__)
 
 

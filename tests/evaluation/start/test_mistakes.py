@@ -41,6 +41,7 @@ MISTAKES = {
     'stock validation with 3 frames': ('stock', {'datasets.val.num_frame': 3}, STOPS, ['val.num_frame', 'be 5']),
     'stock test with 7 frames': ('stock test', {'datasets.test.num_frame': 7}, STOPS, ['test.num_frame', 'be 5']),
     'dataset that ignores num_frame': ('mixed', {'datasets.train': VIMEO_TRAIN}, STOPS, ['Vimeo90K', '7 frames']),
+    'gt_size 50': ('stock', NO_VAL | {'datasets.train.gt_size': 50}, STOPS, ['gt_size', '4']),
     'scale 1 without hr_in': ('mixed', DEBLURRING, STOPS, ['scale', 'hr_in', 'with_predeblur']),
     'gt_size 72 with hr_in': ('mixed', DEBLURRING | HR_IN | {'datasets.train.gt_size': 72}, STOPS, ['gt_size', '16']),
     'hr_in without predeblur': ('mixed', DEBLURRING | {'network_g.hr_in': True}, STOPS, ['hr_in', 'with_predeblur']),
@@ -77,6 +78,7 @@ MISTAKES = {
     'few tensors in training': ('stock', LOOSE | {'network_g.num_feat': 16}, WARNS, ['of the 156', 'from scratch']),
     'few tensors in a test': ('test', LOOSE | {'network_g.num_feat': 16}, WARNS, ['of the 156', 'random']),
     'one block is missing': ('test', LOOSE | {'network_g.num_reconstruct_block': 17}, WARNS, ['156 of the 160']),
+    'surplus blocks': ('test', LOOSE | {'network_g.num_reconstruct_block': 10}, WARNS, ['12 layers', 'reconstruction']),
     'no tensors': ('test', LOOSE | {'path.pretrain_network_g': 'ovd-s-pixel'}, STOPS, ['0 of the 156', 'network_g']),
     'no checkpoint': ('stock test', SCRATCH, WARNS, ['pretrain_network_g', 'random weights']),
     # The run works, but compares the wrong frames.
