@@ -44,8 +44,11 @@ def representatives(names):
 
 @pytest.fixture(scope='module')
 def reds(tmp_path_factory):
-    """A folder with small datasets in the layouts of REDS, Vid4 and DVD."""
-    root = tmp_path_factory.mktemp('reds')
+    return make_workspace(tmp_path_factory.mktemp('reds'))
+
+
+def make_workspace(root):
+    """Write small datasets in the layouts of REDS, Vid4 and DVD, and return their root."""
     folder = root / 'datasets' / 'REDS'
     for clip in ('000', '001'):
         make_clip(folder / 'train_sharp' / clip, 100, (144, 144), seed=int(clip))
@@ -73,6 +76,8 @@ def reds(tmp_path_factory):
         'clips_BIx4': 'train_sharp_bicubic/X4',
         'edvr_s/filmed': 'train_sharp',
         'edvr_s/filmed_BIx4': 'train_sharp_bicubic/X4',
+        'edvr_s/clean': 'train_sharp',
+        'edvr_s/clean_BIx4': 'train_sharp_bicubic/X4',
         'edvr_s/deblur/train/gt': 'train_sharp',
         'edvr_s/deblur/train/lq': 'train_blur',
         'small_sharp': 'train_sharp',
@@ -89,6 +94,7 @@ def reds(tmp_path_factory):
     for name, part in {
         'demo_textures': 'GT',
         'edvr_s/val_crops': 'GT',
+        'edvr_s/DAVIS_val': 'GT',
         'edvr_s/deblur/val/gt': 'GT',
         'edvr_s/deblur/val/lq': 'input',
         'small_test': 'GT',

@@ -28,7 +28,7 @@ CAUSES = {
     'overflow': r'diverged at iteration \d .*(NaN or infinite|offset)',
     'nan_sample': r'diverged at iteration \d .*NaN or infinite',
     'signal': f'Stopped and saved at iteration {LAST_SAFE + 1}',
-    'failed_save': 'No space left',
+    'failed_save': rf'{TOTAL_ITER}\.(pth|state).*No space left',
     'failed_validation': Path(BROKEN_FRAME).stem,
 }
 OTHER_ENTRY = {'script': 'dlvr', 'dlvr': 'script'}
@@ -115,6 +115,7 @@ def test_invariants(case, shared, tmp_path):
     else:
         assert_explained(case.event, codes, outputs)
     assert_usable(folder, LAST_SAFE)
+    assert case.event == 'kill' or not list(folder.rglob('*partial*'))
 
     shutil.copytree(shared, root / 'val', dirs_exist_ok=True)
     entry = OTHER_ENTRY[case.entry] if case.continuation == 'other_entry' else case.entry

@@ -189,22 +189,6 @@ def is_running(pid: int) -> bool:
         return False
 
 
-def test_full_disk_leaves_earlier_checkpoints_intact(opt, tmp_path, undisturbed):
-    """A file size limit simulates a disk with room for one network but not the next."""
-    root = tmp_path / 'root'
-    finished(opt, root)
-    go_back_to(root, 'tiny', 2)
-    kept = {path: path.read_bytes() for path in (root / 'experiments/tiny').rglob('*_2.*')}
-    sizes = [path.stat().st_size for path in (root / 'experiments/tiny/models').glob('*_2.pth')]
-    assert finish(start(opt, root, '--auto_resume', largest_file=max(sizes) - 1)) == 1
-    log = (root / 'run.log').read_text()
-    assert re.search(r'net_\w_4.pth.*File too large', log)
-    assert states(root) == [2]
-    assert all(path.read_bytes() == content for path, content in kept.items())
-    assert not [path for path in root.rglob('*') if 'partial' in path.name]
-    assert_resumes_exactly(opt, root, undisturbed)
-
-
 def test_resume_falls_back_to_previous_checkpoint_if_latest_is_corrupt(opt, tmp_path):
     """The run resumes from the previous state with its randomly generated seed, and logs a warning."""
     root = tmp_path / 'root'

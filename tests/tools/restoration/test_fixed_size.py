@@ -10,29 +10,13 @@ import torch
 from dlvr_plugin.tools.restoration import pipeline
 from tests.command_line import dlvr
 from tests.own_classes import forgetting_classes
-
-NETWORK = """
-import torch
-from basicsr.utils.registry import ARCH_REGISTRY
-from dlvr_plugin.archs.spec import ArchSpec
-
-@ARCH_REGISTRY.register()
-class FixedNet(torch.nn.Module):
-    spec = ArchSpec(takes='frame', gives='frame')
-
-    def __init__(self, height: int, width: int):
-        super().__init__()
-        self.position = torch.nn.Parameter(torch.zeros(height, width))
-
-    def forward(self, x):
-        return x + self.position
-"""
+from tests.tools.restoration.videos import FIXED_SIZE_NETWORK
 
 
 @pytest.fixture
 def restore(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    (tmp_path / 'nets.py').write_text(NETWORK)
+    (tmp_path / 'nets.py').write_text(FIXED_SIZE_NETWORK)
 
     def run(frame, size, flags=''):
         cv2.imwrite('in.png', np.full((*frame, 3), 99, np.uint8))

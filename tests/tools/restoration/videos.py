@@ -22,6 +22,22 @@ NETWORKS: dict[str, dict[str, Any]] = {
     'STRCNN': {'type': 'STRCNN', 'num_feat': 4, 'num_block': 1},
     'SRVGGNetCompact': {'type': 'SRVGGNetCompact', 'num_feat': 4, 'num_conv': 1},
 }
+FIXED_SIZE_NETWORK = """
+import torch
+from basicsr.utils.registry import ARCH_REGISTRY
+from dlvr_plugin.archs.spec import ArchSpec
+
+@ARCH_REGISTRY.register()
+class FixedNet(torch.nn.Module):
+    spec = ArchSpec(takes='frame', gives='frame')
+
+    def __init__(self, height: int, width: int):
+        super().__init__()
+        self.position = torch.nn.Parameter(torch.zeros(height, width))
+
+    def forward(self, x):
+        return x + self.position
+"""
 HOST_MODELS = {'frame': 'SRModel', 'window': 'EDVRModel', 'clip': 'VideoRecurrentModel'}
 
 

@@ -1,0 +1,4 @@
+# The intended differences from the last release. Empty this list after a release.
+# cases: patterns for the names that compare.py prints
+# kinds: any of exit code, weights, scores, images, files and removed
+# changelog: words from the entry in docs/changelog.md, which a test looks up
