@@ -14,7 +14,6 @@ from multiprocessing.synchronize import Barrier
 from pathlib import Path
 from typing import Any
 
-import pytest
 import torch
 
 from dlvr_plugin.evaluation import validation
@@ -44,8 +43,7 @@ def start(
         environment: Environment variables for the subprocess. ``ENTRY_POINT=script`` selects BasicSR's script, and
             ``BEFORE_RUN=module:function`` calls a function first.
         **faults: Faults to inject. ``kill_at_sync=n`` sends SIGKILL while the n-th file is being written, counted from
-            1. ``kill_at_frame=n`` sends it while the n-th validation frame is being evaluated. ``largest_file`` limits
-            the file size in bytes.
+            1. ``kill_at_frame=n`` sends it while the n-th validation frame is being evaluated.
     """
     root.mkdir(exist_ok=True)
     path = write_options(opt, root / f'{label}.yml')
@@ -112,9 +110,6 @@ def _run(
     log = os.open(log_file, os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
     for stream in (1, 2):
         os.dup2(log, stream)
-    if 'largest_file' in faults:
-        resource = pytest.importorskip('resource', reason='requires POSIX resource limits')
-        resource.setrlimit(resource.RLIMIT_FSIZE, (faults['largest_file'], -1))
     for fault, (owner, name) in _KILLED_AT.items():
         if fault in faults:
             _kill_at_call(owner, name, faults[fault])

@@ -218,7 +218,7 @@ class _Planner:
         if sweep is None or not any(states_in(sweep.experiment_folder(x) / 'training_states') for _, x in sweep.runs()):
             return
         runs = (run for each, run in sweep.runs() if each.name == case and run.trains)
-        train = next((run.options['train'] for run in runs), {})
+        train: Mapping[str, Any] = next((run.options['train'] for run in runs), {})
         old, new = train.get('ema_decay') or 0, training.find(key)
         steps = int(train.get('total_iter') or 0) - int(train.get('init_t_iters') or 0)
         if isinstance(new, float) and 0 < new < old and is_slow_ema(old, steps):
