@@ -63,10 +63,10 @@ def explaining_step(model: Any) -> Iterator[None]:
     """
     try:
         yield
-    except UserError:
-        raise
     except Exception as error:
-        if not model.has_fitted and (problem := _explain_generator(model, model.lq, model.gt)):
+        # A loss that rejects the shapes of its inputs cannot name the cause.
+        is_explained = isinstance(error, UserError) and 'got the shapes' not in str(error)
+        if not (model.has_fitted or is_explained) and (problem := _explain_generator(model, model.lq, model.gt)):
             raise InvalidValueError(problem) from error
         raise
     model.has_fitted = True

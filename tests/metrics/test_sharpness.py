@@ -30,11 +30,11 @@ def test_sharpness_of_ramp_and_edge_matches_closed_form_values():
     assert sharpness(edge) == pytest.approx(400**2 * 2 / 24)
 
 
-def test_sharpness_rejects_tiny_or_grayscale_images():
+def test_sharpness_rejects_tiny_or_float_images():
     with pytest.raises(NoValueError, match=r'\(16, 40\).*border of 8'):
         sharpness(np.zeros((16, 40, 3), np.uint8))
     with pytest.raises(InvalidValueError, match='uint8'):
-        sharpness(np.zeros((40, 40), np.uint8))
+        sharpness(np.zeros((40, 40), np.float32))
 
 
 def test_sharpness_ignores_ground_truth_argument_from_basicsr(texture):

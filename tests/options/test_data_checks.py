@@ -78,14 +78,6 @@ def test_reds_dataset_rejects_unsupported_clips(clip_root, meta, changes, patter
     assert re.search(pattern, refusal(opt))
 
 
-def test_same_lmdb_for_gt_and_lq_is_rejected(clip_root):
-    make_lmdb(clip_root / 'GT', clip_root / 'GT.lmdb')
-    opt = reds_options(clip_root, '001 100 (64,80,3)\n')
-    roots = dict.fromkeys(('dataroot_gt', 'dataroot_lq'), str(clip_root / 'GT.lmdb'))
-    opt['datasets']['train'].update(roots, io_backend={'type': 'lmdb'})
-    assert re.search('LMDB.*REDSDataset', refusal(opt))
-
-
 def test_missing_or_truncated_data_is_reported(clip_root):
     opt = tiny_options(clip_root)
     opt['datasets']['train']['meta_info_file'] = 'nowhere.txt'

@@ -13,8 +13,7 @@ from dlvr_plugin.evaluation.start.network_fit import evaluating
 from dlvr_plugin.options.yaml_reader import read_file
 from tests.basicsr_integration.stock_runs import weights_in
 from tests.command_line import dlvr
-from tests.evaluation.start.test_mistakes import NO_VAL, VIMEO_TRAIN
-from tests.evaluation.start.workspace import included_file
+from tests.evaluation.start.workspace import NO_VAL, VIMEO_TRAIN, included_file
 from tests.helpers import write_options
 from tests.training.runs import assert_equal, finish, start_together
 

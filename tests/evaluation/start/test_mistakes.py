@@ -4,16 +4,17 @@ import os
 
 import pytest
 
-from tests.evaluation.start.workspace import REMOVED, SMALL_EDVR, included_file
+from tests.evaluation.start.workspace import (
+    NO_VAL,
+    SCRATCH,
+    SMALL_EDVR,
+    VIMEO,
+    VIMEO_TEST,
+    VIMEO_TRAIN,
+    included_file,
+)
 
 WARNS, STOPS = 0, 1  # the exit codes
-VIMEO = {'dataroot_gt': 'datasets/vimeo/GT', 'dataroot_lq': 'datasets/vimeo/LQ', 'io_backend': {'type': 'disk'}}
-VIMEO |= {'name': 'Vimeo90K', 'meta_info_file': 'datasets/vimeo/list.txt', 'num_frame': 5}
-VIMEO_TEST = {**VIMEO, 'type': 'VideoTestVimeo90KDataset', 'cache_data': False}
-VIMEO_TRAIN = {**VIMEO, 'type': 'Vimeo90KRecurrentDataset', 'gt_size': 48, 'flip_sequence': False}
-VIMEO_TRAIN |= {'random_reverse': False, 'use_hflip': True, 'use_rot': True}
-VIMEO_TRAIN |= {'num_worker_per_gpu': 0, 'batch_size_per_gpu': 1}
-SCRATCH, NO_VAL = {'path.pretrain_network_g': None}, {'val': None, 'datasets.val': REMOVED}
 LOOSE = {'path.strict_load_g': False}
 SEVEN_FRAMES = {f'{each}.num_frame': 7 for each in ('network_g', 'datasets.train', 'datasets.val')} | LOOSE
 DEBLURRING = {'scale': 1, 'datasets.train.dataroot_lq': 'datasets/REDS/train_sharp.lmdb', **SCRATCH, **NO_VAL}

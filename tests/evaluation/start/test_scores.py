@@ -8,8 +8,7 @@ import pytest
 from tensorboard.backend.event_processing.event_accumulator import EventAccumulator
 
 from dlvr_plugin.evaluation import validation
-from tests.evaluation.start.test_mistakes import VIMEO_TEST
-from tests.evaluation.start.workspace import included_file
+from tests.evaluation.start.workspace import VIMEO_TEST, included_file
 from tests.helpers import OPTION_FILES, read_options, tiny_options, video_test_set
 
 pytestmark = pytest.mark.extended

@@ -6,8 +6,7 @@ import pytest
 
 from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.user_modules import load_user_classes
-from tests.evaluation.start.test_mistakes import NO_VAL, SCRATCH
-from tests.evaluation.start.workspace import REMOVED, included_file
+from tests.evaluation.start.workspace import NO_VAL, REMOVED, SCRATCH, included_file
 from tests.own_classes import forgetting_classes
 
 pytestmark = pytest.mark.extended

@@ -22,6 +22,13 @@ FILES = {
     'test': 'test/EDVR/test_EDVR_S_zoo_REDS4.yml',
     'stock test': 'test/EDVR/test_EDVR_S_zoo_REDS4.yml',
 }
+VIMEO = {'dataroot_gt': 'datasets/vimeo/GT', 'dataroot_lq': 'datasets/vimeo/LQ', 'io_backend': {'type': 'disk'}}
+VIMEO |= {'name': 'Vimeo90K', 'meta_info_file': 'datasets/vimeo/list.txt', 'num_frame': 5}
+VIMEO_TEST = {**VIMEO, 'type': 'VideoTestVimeo90KDataset', 'cache_data': False}
+VIMEO_TRAIN = {**VIMEO, 'type': 'Vimeo90KRecurrentDataset', 'gt_size': 48, 'flip_sequence': False}
+VIMEO_TRAIN |= {'random_reverse': False, 'use_hflip': True, 'use_rot': True}
+VIMEO_TRAIN |= {'num_worker_per_gpu': 0, 'batch_size_per_gpu': 1}
+SCRATCH, NO_VAL = {'path.pretrain_network_g': None}, {'val': None, 'datasets.val': REMOVED}
 CUSTOM_CLASSES = '''
 from basicsr.utils.registry import ARCH_REGISTRY
 from torch import nn
