@@ -17,6 +17,9 @@ from dlvr_plugin.evaluation.validation_metrics import find_spec
 from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.options.validation_options import ValidationOptions
 
+# Other keys of a parameter group can be a state, such as the mode in which a schedule-free optimizer holds the weights.
+_SCHEDULED = ('lr', 'initial_lr', 'momentum', 'betas', 'weight_decay')
+
 
 def has_stock_loop(model: type[Any]) -> bool:
     """Return True if a model class uses one of BasicSR's standard validation loops, which the plugin replaces."""
@@ -106,22 +109,21 @@ def _describe_conflict(model: Any, action: str) -> str:
 @contextmanager
 def _schedules_kept(model: Any) -> Iterator[None]:
     """Undo changes to the optimizers' settings and the schedulers, which would otherwise add up over the frames."""
-    places = [group for each in model.optimizers for group in each.param_groups]
+    groups = [group for each in model.optimizers for group in each.param_groups]
+    settings = [{key: group[key] for key in _SCHEDULED if key in group} for group in groups]
     schedulers = list(model.schedulers)
     for each in schedulers:  # SequentialLR and ChainedScheduler contain further schedulers
         schedulers += [inner for inner in getattr(each, '_schedulers', ()) if inner not in schedulers]
-    places += map(vars, schedulers)
-    before = list(map(_copied, places))
+    states = [_copied(vars(each)) for each in schedulers]
     try:
         yield
     finally:
-        for place, saved in zip(places, before, strict=True):
-            if _is_same(place, saved):
+        for place, saved in zip([*groups, *map(vars, schedulers)], [*settings, *states], strict=True):
+            if _is_same({key: place.get(key) for key in saved}, saved):
                 continue
             if not hasattr(model, '_dlvr_keeps_rates'):
                 get_logger().warning(f'{_describe_conflict(model, "changes the learning rate")} Ignoring the change.')
             model._dlvr_keeps_rates = True
-            place.clear()
             place.update(saved)
 
 

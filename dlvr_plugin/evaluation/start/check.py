@@ -17,7 +17,8 @@ from dlvr_plugin.archs import spec_of
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.random_state import random_states_kept
-from dlvr_plugin.core.registries import DATASET_REGISTRY
+from dlvr_plugin.core.registries import DATASET_REGISTRY, is_of_plugin
+from dlvr_plugin.evaluation.own_loops import has_stock_loop
 from dlvr_plugin.evaluation.start.loop_fit import explain_loop
 from dlvr_plugin.evaluation.start.network_fit import explain_by_spec, explain_by_trial
 from dlvr_plugin.evaluation.start.pairs import (
@@ -150,7 +151,7 @@ def _compare_with_data(model: Any, loaders: Mapping[str, Any], train_set: Any, p
 
 def _readable(dataset: Any) -> Any:
     """Return a dataset that the check may read. A custom one may sample its degradation from its own generator."""
-    return dataset if is_stock(type(dataset)) else isolated(dataset)
+    return dataset if is_of_plugin(type(dataset)) else isolated(dataset)
 
 
 def _sample_validation_set(opt: Mapping[str, Any], dataset: Any) -> list[Pair]:
@@ -163,7 +164,7 @@ def _find_misfit(model: Any, section: str, dataset: Any, *, is_padded: bool = Fa
         spec = spec_of(model.opt['network_g'])
         with random_states_kept():
             sample = read_short_sample(_readable(dataset), 0, max(NUM_FRAMES, spec.min_frames if spec else 1))
-        is_plain = not is_padded and has_stock_methods(model, *VALIDATION_METHODS) and is_stock(type(dataset))
+        is_plain = not is_padded and has_stock_methods(model, *VALIDATION_METHODS) and has_stock_loop(type(model))
         if is_plain and (conflict := explain_loop(model, section, dataset, sample)):
             return conflict
         lq, gt = sample['lq'][None].to(model.device), sample['gt'][None] if torch.is_tensor(sample.get('gt')) else None

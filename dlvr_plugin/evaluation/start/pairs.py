@@ -47,13 +47,17 @@ def isolated(dataset: Any) -> Any:
     """Return a copy of a dataset that has its own counters and random generators, but shares its arrays and files.
 
     Raises:
-        Exception: If the dataset contains something else that cannot be pickled.
+        Exception: If the dataset has a finalizer, or contains something else that cannot be pickled.
     """
+    if _cleans_up(dataset):
+        raise TypeError(f'a copy of {type(dataset).__name__} would run its __del__')
     shared: list[Any] = []
 
     class Pickler(pickle.Pickler):
         def persistent_id(self, value: Any) -> int | None:
-            if not isinstance(value, (Tensor, np.ndarray, type, FunctionType, ModuleType, FileClient)):
+            if not isinstance(
+                value, (Tensor, np.ndarray, type, FunctionType, ModuleType, FileClient)
+            ) and not _cleans_up(value):
                 return None
             shared.append(value)
             return len(shared) - 1
@@ -64,6 +68,10 @@ def isolated(dataset: Any) -> Any:
 
     Pickler(file := io.BytesIO()).dump(dataset)
     return Unpickler(io.BytesIO(file.getvalue())).load()
+
+
+def _cleans_up(value: Any) -> bool:
+    return hasattr(type(value), '__del__')
 
 
 def training_pairs(opt: Mapping[str, Any], built: Any = None) -> list[Pair]:

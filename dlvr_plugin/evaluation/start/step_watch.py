@@ -7,10 +7,16 @@ from torch import nn
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.random_state import random_states_kept
+from dlvr_plugin.core.registries import is_of_plugin
 from dlvr_plugin.evaluation.start.step_errors import explain_shapes, explaining_step_errors
 from dlvr_plugin.losses.target_windows import is_window_of
 from dlvr_plugin.weights.held_losses import learned_losses_of
 
+# Forks add their models to BasicSR's package, so the module does not identify these.
+_STOCK_MODELS = (
+    *('BaseModel', 'SRModel', 'SRGANModel', 'ESRGANModel', 'SwinIRModel', 'RealESRGANModel', 'RealESRNetModel'),
+    *('VideoBaseModel', 'EDVRModel', 'VideoGANModel', 'VideoRecurrentModel', 'VideoRecurrentGANModel'),
+)
 VALIDATION_METHODS = ('feed_data', 'test', 'validation', 'dist_validation', 'nondist_validation')
 
 
@@ -22,7 +28,8 @@ def is_stock(definition: Any) -> bool:
 def has_stock_methods(model: Any, *chosen: str) -> bool:
     """Return True if no custom class overrides these methods, or else any that lead from a sample to the losses."""
     names = {*chosen} or {'optimize_parameters', *VALIDATION_METHODS}
-    return all(is_stock(each) or not names & vars(each).keys() for each in type(model).__mro__)
+    own = (each for each in type(model).__mro__ if not (is_of_plugin(each) or each.__name__ in _STOCK_MODELS))
+    return not any(names & vars(each).keys() for each in own)
 
 
 def watch_first_steps(model: Any, *, is_strict: bool) -> None:

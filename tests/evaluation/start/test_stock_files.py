@@ -25,6 +25,8 @@ from basicsr.utils.registry import DATASET_REGISTRY, MODEL_REGISTRY
 
 @DATASET_REGISTRY.register()
 class NoisyDataset(VideoTestDataset):
+    __module__ = 'basicsr.data.noisy_dataset'  # as in a fork
+
     def __init__(self, opt):
         super().__init__(opt)
         self.noise = np.random.RandomState(0)
