@@ -14,7 +14,7 @@ _STATISTICS = ('running_mean', 'running_var')
 
 
 class FiniteTensors:
-    """Watches the tensors of a model that are finite at the start. Others may be infinite by design, such as masks."""
+    """Watches the tensors of a model that are finite at the start. Buffers such as masks may become infinite."""
 
     def __init__(self, model: Any) -> None:
         self._model = model
@@ -48,7 +48,11 @@ class FiniteTensors:
 
     def _not_finite(self) -> Iterator[str]:
         for prefix, net in self._networks():
-            for name, value in net.state_dict(prefix=f'{prefix}.').items():
+            parameters = dict(net.named_parameters())
+            for name, value in net.state_dict().items():
                 is_plain = type(value) is Tensor and value.layout == torch.strided  # a lazy layer has no values yet
-                if is_plain and value.is_floating_point() and not value.float().isfinite().all():
-                    yield name
+                if not (is_plain and value.is_floating_point()):
+                    continue
+                may_be_mask = name not in parameters and not name.endswith(_STATISTICS)
+                if (value.float().isnan() if may_be_mask else ~value.float().isfinite()).any():
+                    yield f'{prefix}.{name}'

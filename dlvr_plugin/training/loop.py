@@ -102,7 +102,7 @@ class TrainingLoop:
                     self._iterate(batches)
                     self._log()
                     if self.position.current_iter % self.opt['logger']['save_checkpoint_freq'] == 0:
-                        self.guards.save_if_needed()
+                        self._save()
                     self.guards.stop_if_asked()
             self._finish()
         except DivergenceError as error:
@@ -157,9 +157,14 @@ class TrainingLoop:
             values = self.guards.complete_log(self.model.get_current_log())
             self.progress.log(self.training.order.epoch_of(done), done, self.model.get_current_learning_rate(), values)
 
+    def _save(self, *, is_spare: bool = False) -> None:
+        if self.opt['dist']:  # so that all processes roll back together
+            self.guards.agree_on_tensors()
+        self.guards.save_if_needed(is_spare=is_spare)
+
     def _validate(self) -> None:
         """Save a checkpoint if needed, in case the process is killed, and run the validation."""
-        self.guards.save_if_needed(is_spare=True)
+        self._save(is_spare=True)
         with self.guards.validating():
             for loader in self.training.val_loaders.values():
                 save_img = self.opt['val']['save_img']
@@ -168,7 +173,7 @@ class TrainingLoop:
 
     def _finish(self) -> None:
         """Save the final weights, then validate them."""
-        self.guards.save_if_needed()
+        self._save()
         self.logger.info('Saving the latest model.')
         self.model.save(epoch=-1, current_iter=-1)
         if self.opt.get('val') is not None and self.position.last_validated != self.position.current_iter:

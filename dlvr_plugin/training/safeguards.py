@@ -198,7 +198,7 @@ class Safeguards:
     @contextmanager
     def validating(self) -> Iterator[None]:
         """Validate in float32, and save the run if the validation stops or fails."""
-        self._check_tensors()  # val.keep_best saves the generator
+        self.agree_on_tensors()  # val.keep_best saves the generator
         try:
             with self.precision.suspended(), self.naming_operators():
                 yield
@@ -261,8 +261,16 @@ class Safeguards:
         gather(None)  # a launcher may kill the saving process when another one exits
         self.logger.warning(f'Stopped and saved at iteration {self.position.current_iter}. Resume with --auto_resume.')
 
+    def agree_on_tensors(self) -> None:
+        """Raise DivergenceError in all processes if any has a tensor that is not finite. Their buffers can differ."""
+        if name := next(filter(None, gather(self.updates.tensors.find_problem())), None):
+            raise DivergenceError(f'{name} has become NaN or infinite')
+
     def _check_tensors(self) -> None:
-        """Also cover the updates that bypass the guard, such as those of a model's own gradient scaler."""
+        """Also cover the updates that bypass the guard, such as those of a model's own gradient scaler.
+
+        This does not wait for the other processes, because a failed validation or a custom model saves in only one.
+        """
         if name := self.updates.tensors.find_problem():
             raise DivergenceError(f'{name} has become NaN or infinite')
 
