@@ -31,8 +31,9 @@ class Patch:
 
     def __post_init__(self) -> None:
         if not self.source:
-            name = self.name if self.name in STOCK_FUNCTIONS else f'{self.owner.__name__}.{self.name}'
-            object.__setattr__(self, 'source', stock_hash(name))
+            names = (self.name, *(f'{each.__name__}.{self.name}' for each in getattr(self.owner, '__mro__', ())))
+            hashes = (stock_hash(name) for name in names if name in STOCK_FUNCTIONS)
+            object.__setattr__(self, 'source', next(hashes, 'unknown'))  # a fork may alias another class
 
     def apply(self) -> bool:
         """Patch the function if its source matches BasicSR 1.4.2, and return True if it was patched.
@@ -64,19 +65,19 @@ class Patch:
 
 
 def patches(
-    defect: str, *places: tuple[Any, ...], install: Callable[[Function, Function], None] | None = None
+    defect: str, *places: tuple[Any, str], install: Callable[[Function, Function], None] | None = None
 ) -> Callable[[Function], tuple[Patch, ...]]:
     """Return a decorator that turns a wrapper function into one ``Patch`` per target function.
 
     The wrapper receives the original function as its first argument. Each target in ``places`` is a tuple
-    ``(module or class, function name)`` that ``STOCK_FUNCTIONS`` lists. An inherited method also needs its hash.
+    ``(module or class, function name)`` that ``STOCK_FUNCTIONS`` lists.
     """
 
     def patches_for(function: Function) -> tuple[Patch, ...]:
         def build(broken: Function) -> Function:
             return lambda *args, **kwargs: function(broken, *args, **kwargs)
 
-        return tuple(Patch(defect, owner, name, build, install, *source) for owner, name, *source in places)
+        return tuple(Patch(defect, *place, build, install) for place in places)
 
     return patches_for
 

@@ -8,6 +8,7 @@ import signal
 import sys
 from copy import deepcopy
 from pathlib import Path
+from types import SimpleNamespace
 
 import lmdb
 import pytest
@@ -21,6 +22,7 @@ from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.run_resources import RUN_RESOURCES
 from dlvr_plugin.core.stop_request import StopRequest
 from dlvr_plugin.core.user_modules import load_user_classes
+from dlvr_plugin.evaluation.own_loops import _schedules_kept
 from tests.basicsr_integration.conftest import INSTALLED
 from tests.basicsr_integration.reference_cases import SWIN
 from tests.basicsr_integration.stock_runs import weights_in
@@ -430,3 +432,16 @@ def test_parsing_an_explicit_gpu_count_does_not_start_cuda(opt, monkeypatch):
     monkeypatch.setattr(torch.cuda, 'is_available', lambda: pytest.fail('CUDA was started'))
     with RUN_RESOURCES:
         assert sys.modules['basicsr.train'].parse_options('.', is_train=True)[0]['num_gpu'] == 1
+
+
+def test_mask_that_becomes_infinite_is_saved(entry_point, opt):
+    opt['network_g']['kinds'], opt['logger']['keep_last'] = ['mask'], 1
+    assert entry_point(opt) == 0
+    assert weights_in(Path())[0]['params']['body.0.mask'].isneginf().all()
+
+
+def test_custom_loop_keeps_the_mode_of_its_optimizer():
+    group = {'lr': 1, 'train_mode': True}  # a schedule-free optimizer moves the weights when its mode changes
+    with _schedules_kept(SimpleNamespace(optimizers=[SimpleNamespace(param_groups=[group])], schedulers=[], opt={})):
+        group.update(lr=2, train_mode=False)
+    assert group == {'lr': 1, 'train_mode': False}

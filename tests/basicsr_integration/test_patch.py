@@ -84,3 +84,8 @@ def test_docs_list_every_patch():
 
 def test_source_hash_is_empty_if_source_code_is_unavailable():
     assert hash_source(len) == ''
+
+
+def test_class_that_a_fork_has_replaced_under_another_name_is_skipped(monkeypatch):
+    monkeypatch.setattr('dlvr_plugin.basicsr_integration.patch._is_logged', {})
+    assert not Patch('is broken', Fork, 'of_another_version', build=lambda broken: broken).apply()

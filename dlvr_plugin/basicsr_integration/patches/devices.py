@@ -11,7 +11,6 @@ from torch.utils.data import DataLoader
 
 from dlvr_plugin.basicsr_integration.patch import Function, patches, replace_everywhere
 from dlvr_plugin.core.basicsr_api import from_basicsr, get_logger
-from dlvr_plugin.core.stock_functions import stock_hash
 
 RealESRGANModel = from_basicsr('models.realesrgan_model', 'RealESRGANModel')
 RealESRNetModel = from_basicsr('models.realesrnet_model', 'RealESRNetModel')
@@ -48,7 +47,7 @@ def _keep_metrics_on_device(
 
 @patches(
     'on a CPU, the validation of recurrent models squeezes the model inputs in place',
-    (VideoRecurrentModel, 'feed_data', stock_hash('SRModel.feed_data')),
+    (VideoRecurrentModel, 'feed_data'),
 )
 def _keep_dimensions(original: Function, self: BaseModel, data: dict[str, Any]) -> None:
     original(self, data)

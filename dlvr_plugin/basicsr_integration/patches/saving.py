@@ -163,12 +163,7 @@ _LOADING = (
 )
 PATCHES = (
     Patch(_PARTS, BaseModel, 'save_network', lambda broken: save_network),
-    Patch(
-        _PARTS,
-        BaseModel,
-        'save_training_state',
-        lambda broken: save_training_state,
-    ),
+    Patch(_PARTS, BaseModel, 'save_training_state', lambda broken: save_training_state),
     Patch(_LOADING, BaseModel, 'load_network', lambda broken: load_network),
     *_remember_best_metrics,
 )

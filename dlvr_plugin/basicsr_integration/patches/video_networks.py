@@ -14,7 +14,7 @@ from dlvr_plugin.ops.deform_conv import modulated_deform_conv
 
 @patches(
     'BasicVSR++ requires CUDA for its alignment and for long clips, and never resets its flag for mirrored clips',
-    (basicvsrpp.BasicVSRPlusPlus, '__init__', basicvsrpp.STOCK_CONSTRUCTOR),
+    (basicvsrpp.BasicVSRPlusPlus, '__init__'),
 )
 def _complete(original: Function, self: nn.Module, *args: Any, **kwargs: Any) -> None:
     with basicvsrpp.without_alignment_warning():

@@ -116,8 +116,8 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
     if capabilities.has_safeguards:  # a fork may parse its options in a function that returns at once
         close_with_caller(pipeline)
     reject_ignored_options(opt, capabilities)
-    if 'get_root_logger' in script:
-        script['get_root_logger'] = _Adapter(open_script_log, script['get_root_logger'])
+    adapters = {'get_root_logger': open_script_log, 'make_exp_dirs': _make_folders}
+    script.update({name: _Adapter(each, script[name]) for name, each in adapters.items() if name in script})
     _choose_default_weights(opt)
     if 'build_dataset' in script:
         script['build_dataset'] = _Adapter(build_explained_dataset, script['build_dataset'], run_options=opt)
@@ -163,6 +163,11 @@ def _choose_default_weights(opt: dict[str, Any]) -> None:
     """
     if not opt['is_train'] and not uses_plugin({**opt, 'val': {**(opt.get('val') or {}), 'metrics': None}}):
         opt['prefer_ema'] = False
+
+
+def _make_folders(make: Callable[..., Any], opt: dict[str, Any], *args: Any, **kwargs: Any) -> Any:
+    check_devices(opt)  # before an earlier run of this name is archived
+    return make(opt, *args, **kwargs)
 
 
 def _build_plain_model(build: Callable[..., Any], opt: dict[str, Any]) -> Any:
@@ -212,12 +217,13 @@ class _PlainRun:
         script.update({name: _Adapter(each, script[name]) for name, each in self._adapters().items() if name in script})
 
     def _adapters(self) -> dict[str, Callable[..., Any]]:
-        prefetchers = dict.fromkeys(('CPUPrefetcher', 'CUDAPrefetcher'), self._build_prefetcher)
+        names = ('CPUPrefetcher', 'CUDAPrefetcher') if self._capabilities.has_safeguards else ()
+        prefetchers = dict.fromkeys(names, self._build_prefetcher)
         return {'build_dataloader': self.build_dataloader, 'build_model': self.build_model, **prefetchers}
 
     def _build_prefetcher(self, build: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
         prefetcher = build(*args, **kwargs)
-        if self._capabilities.has_safeguards and is_stock(type(self._train_set)):
+        if is_stock(type(self._train_set)):
             prefetcher.next, prefetcher.reset = (partial(_load, each) for each in (prefetcher.next, prefetcher.reset))
         return prefetcher
 
