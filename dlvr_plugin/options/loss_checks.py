@@ -96,7 +96,7 @@ def _find_slow_schedules(opt: Mapping[str, Any]) -> Iterator[Problem]:
     total, only_t, decay, warmup = (_number(value_at(opt, ('train', name)), 0) for name in names)
     if (steps := int(total - only_t)) <= bool(only_t):  # a run that trains T may end with one generator step
         return
-    if is_slow_ema(decay, steps):
+    if 0 < decay < 1 and decay**steps > _LARGEST_EMA_REMAINDER:
         message = (
             f'is {decay:g}, so after {steps} generator steps, {decay**steps:.0%} of the EMA weights are still the '
             f'initial weights. Set it to {fitting_ema_decay(steps):g}, or train for longer.'
@@ -105,11 +105,6 @@ def _find_slow_schedules(opt: Mapping[str, Any]) -> Iterator[Problem]:
     if warmup > max(steps / 2, 1):
         message = f'is {warmup:.0f}, which is over half of the {steps} generator steps. Set it to {steps // 10 or -1}.'
         yield Problem(('train', 'warmup_iter'), message, is_harmless=True)
-
-
-def is_slow_ema(decay: float, steps: int) -> bool:
-    """Return True if the EMA weights still contain much of the initial weights after this many generator steps."""
-    return 0 < decay < 1 and decay**steps > _LARGEST_EMA_REMAINDER
 
 
 def fitting_ema_decay(steps: int) -> float:

@@ -11,8 +11,7 @@ from dlvr_plugin.clips.clip_folders import log_once
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.typed_values import as_yaml
 from dlvr_plugin.evaluation.evaluation_file import GROUND_TRUTH
-from dlvr_plugin.options.loss_checks import is_slow_ema
-from dlvr_plugin.options.problems import KeyPath, OptionsError
+from dlvr_plugin.options.problems import KeyPath, OptionsError, value_at
 from dlvr_plugin.options.yaml_reader import Document, read_file
 from dlvr_plugin.tools.sweep.option_changes import ChangedOptions
 from dlvr_plugin.tools.sweep.slugs import choose_slugs
@@ -20,6 +19,8 @@ from dlvr_plugin.tools.sweep.sweep_file import SweepFile
 from dlvr_plugin.tools.sweep.sweep_folder import FILE_NAME, Case, Measure, Run, Sweep, read_sweep
 from dlvr_plugin.weights.training_state import states_in
 
+# The values of train.ema_decay that the included files had up to version 0.9, each with its replacements.
+_REPLACED_DECAYS = {0.998: (0.9, 0.92, 0.933, 0.96, 0.9857), 0.99: (0.846, 0.867, 0.9), 0.98: (0.2,)}
 _LONGEST_NAME = 120
 Changes = tuple[KeyPath, KeyPath]
 """An override: the option key to set, or () for a mapping of overrides, and the key of its value in the sweep file."""
@@ -213,15 +214,15 @@ class _Planner:
         return run
 
     def _keep_recorded_decay(self, case: str, training: ChangedOptions) -> None:
-        """Keep a slow EMA with which the sweep has started. The included files had such decays up to version 0.9."""
+        """Keep the EMA decay with which the sweep has started, if an included file has since replaced it."""
         sweep, key = self._recorded, ('train', 'ema_decay')
         if sweep is None or not any(states_in(sweep.experiment_folder(x) / 'training_states') for _, x in sweep.runs()):
             return
-        runs = (run for each, run in sweep.runs() if each.name == case and run.trains)
-        train: Mapping[str, Any] = next((run.options['train'] for run in runs), {})
-        old, new = train.get('ema_decay') or 0, training.find(key)
-        steps = int(train.get('total_iter') or 0) - int(train.get('init_t_iters') or 0)
-        if isinstance(new, float) and 0 < new < old and is_slow_ema(old, steps):
+        runs = [(each.name, run.options) for each, run in sweep.runs() if run.trains]
+        own = [options for name, options in runs if name == case] or [options for _, options in runs]
+        recorded, new = [value_at(options, key) for options in own], training.find(key)
+        old = next((each for each, faster in _REPLACED_DECAYS.items() if each in recorded and new in faster), None)
+        if old and new not in recorded:
             training.set(key, old, str(sweep.folder / FILE_NAME))
             log_once(
                 f'{case}: keeping train.ema_decay: {old}, with which this sweep has started, so that its runs stay '
