@@ -24,6 +24,7 @@ _MONOCHROME = 3.0  # code values of chroma that luma does not explain; 27 color 
 # The peak of the phase correlation was at most 0.35 for 1,378 pairs of unrelated images, and at least 0.8 for the
 # jolts of a REDS clip, in which aligning left half of the difference.
 _LEAST_PEAK, _LARGEST_REMAINDER = 0.4, 0.7
+_BLACK, _SMALLEST_PICTURE = 20, 16  # a luma value, and pixels of the view
 
 
 @dataclass(frozen=True)
@@ -211,7 +212,7 @@ def split_scenes(
                 is_sudden = change > max(threshold, _SUDDEN * last_change)
                 if not is_sudden and luma_change > max(threshold, _SUDDEN * last_luma_change):
                     is_sudden = _is_monochrome(view) and _is_monochrome(last_view)
-                is_cut |= is_sudden and not _is_camera_motion(last_view, view, luma_change)
+                is_cut |= is_sudden and not _is_camera_motion(last_view, view)
                 last_change, last_luma_change = change, luma_change
         if is_cut:
             scene += int(num_frames >= min_frames)
@@ -229,16 +230,22 @@ def _small_view(frame: np.ndarray) -> _View:
     return _View(*(cv2.cvtColor(small, code).astype(np.int16) for code in (cv2.COLOR_BGR2HSV, cv2.COLOR_BGR2YCrCb)))
 
 
-def _is_camera_motion(first: _View, second: _View, luma_change: float) -> bool:
+def _is_camera_motion(first: _View, second: _View) -> bool:
     """Return True if a shift of at most a third of the frame removes much of the mean luma difference."""
     before, after = (each.ycrcb[..., 0].astype(np.float32) for each in (first, second))
-    window = cv2.createHanningWindow(_VIEW_SIZE, cv2.CV_32F)
+    # Black bars do not move with the picture.
+    rows, columns = (np.flatnonzero(np.maximum(before, after).max(axis) > _BLACK) for axis in (1, 0))
+    if min(len(rows), len(columns)) < _SMALLEST_PICTURE:
+        return False
+    before, after = (each[rows[0] + 1 : rows[-1], columns[0] + 1 : columns[-1]] for each in (before, after))
+    size = before.shape[::-1]
+    window = cv2.createHanningWindow(size, cv2.CV_32F)
     (right, down), peak = cv2.phaseCorrelate(before * window, after * window)
-    if not (peak >= _LEAST_PEAK and 3 * abs(right) <= _VIEW_SIZE[0] and 3 * abs(down) <= _VIEW_SIZE[1]):
+    if not (peak >= _LEAST_PEAK and 3 * abs(right) <= size[0] and 3 * abs(down) <= size[1]):
         return False
     shift = np.array([[1, 0, right], [0, 1, down]])
-    aligned = cv2.warpAffine(before, shift, _VIEW_SIZE, borderValue=(np.nan,))
-    return float(np.nanmean(np.abs(aligned - after))) < _LARGEST_REMAINDER * luma_change
+    aligned = cv2.warpAffine(before, shift, size, borderValue=(np.nan,))
+    return float(np.nanmean(np.abs(aligned - after))) < _LARGEST_REMAINDER * float(np.abs(before - after).mean())
 
 
 def _is_monochrome(view: _View) -> bool:

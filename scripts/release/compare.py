@@ -69,7 +69,7 @@ def compare(name: str, before: Outcome | None, after: Outcome | None) -> Iterato
         yield from [('new', name)] * (before is None)
     else:
         found = find_differences(before, after)
-    if after is not None and all(after.codes) and 'exit code' not in found:
+    if after is not None and any(after.codes) and 'exit code' not in found:
         yield 'not covered', f'{name}: fails in every version that has it: {after.last_line[:200]}'
     intended = yaml.safe_load(INTENDED.read_bytes()) or ()
     for kind, text in found.items():
