@@ -4,6 +4,7 @@ Argument parsing, output paths and the start check are always patched in. The da
 safeguards are only added if the option file uses the plugin.
 """
 
+import errno
 import re
 import sys
 from collections.abc import Callable, Sequence
@@ -48,7 +49,7 @@ from dlvr_plugin.basicsr_integration.scripts.run_folders import (
 )
 from dlvr_plugin.core.basicsr_api import get_logger, hash_source, source_of
 from dlvr_plugin.core.command import explain_environment, report_error
-from dlvr_plugin.core.errors import DataError, UserError
+from dlvr_plugin.core.errors import DataError, UserError, with_causes
 from dlvr_plugin.core.log import open_script_log
 from dlvr_plugin.core.run_devices import check_devices, describe_devices, requesting_gpus, resolve_devices
 from dlvr_plugin.core.run_resources import RUN_RESOURCES, close_with_caller
@@ -71,6 +72,7 @@ from dlvr_plugin.training.progress import init_wandb_logger
 from dlvr_plugin.weights.held_losses import log_recipes
 from dlvr_plugin.weights.training_state import remove_old_states
 
+_DISK_FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 _STOCK_TRAINING_LOOP = stock_hash('train_pipeline')
 _STOCK_TEST_LOOP, _STOCK_WANDB = stock_hash('test_pipeline'), stock_hash('init_wandb_logger')
 _STOCK_SAMPLER = stock_hash('EnlargedSampler.__iter__')
@@ -350,7 +352,8 @@ def _shorten_user_errors() -> None:
     """Install an exception hook that prints user errors and machine problems without a traceback, as ``dlvr`` does."""
 
     def hook(kind: type[BaseException], error: BaseException, trace: TracebackType | None) -> None:
-        if isinstance(error, Exception) and (isinstance(error, UserError) or explain_environment(error)):
+        is_full = any(getattr(each, 'errno', None) in _DISK_FULL for each in with_causes(error))
+        if isinstance(error, Exception) and (isinstance(error, UserError) or is_full or explain_environment(error)):
             report_error(error)
             may_be_options = 'TypeError' in str(error)  # a quoted number in a dataset is reported as a bad sample
         elif is_out_of_memory(error):
