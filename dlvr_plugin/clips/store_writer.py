@@ -460,3 +460,13 @@ def _clip_lines(records: Sequence[Record]) -> list[str]:
     sizes = {record.clip: record.size for record in records}
     counts = Counter(record.clip for record in records)
     return [format_meta_line(clip, counts[clip], size) for clip, size in sizes.items()]
+
+
+def stamp_files(names: Iterable[str], paths: Iterable[str | Path]) -> str:
+    """Return a digest of some names, and of the sizes and times of files."""
+    try:
+        states = [os.stat(path) for path in paths]
+    except OSError:  # such as a broken link, which is reported when the file is read
+        return ''
+    # Unlike the modification time, the change time is not preserved if a file is replaced by a copy.
+    return short_digest([*names, *(f'{each.st_size} {each.st_mtime_ns} {each.st_ctime_ns}' for each in states)])

@@ -14,9 +14,9 @@ import torch
 import torch.distributed as dist
 from torch import nn
 
+from dlvr_plugin.clips.store_writer import stamp_files
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
-from dlvr_plugin.data.preparation.source_files import stamp_files
 from dlvr_plugin.evaluation.validation_frames import flatten_strings
 from dlvr_plugin.evaluation.validation_pictures import ClipPictures
 from dlvr_plugin.evaluation.validation_results import Values

@@ -1,7 +1,6 @@
 """``dlvr options check`` and ``dlvr options schema``."""
 
 import json
-import re
 import sys
 
 import pytest
@@ -15,9 +14,7 @@ FILES = [str(path) for path in OPTION_FILES]
 @pytest.mark.slow
 def test_bundled_option_files_pass_validation(capsys):
     assert main(['options', 'check', '--no-files', *FILES]) == 0
-    # These released files keep their slow EMA, because stored sweeps do not resume with changed options.
-    slow_ema = r'WARNING: .*(_small_\w+|(OVD|STFAN|TecoGAN)_2_\w+)\.yml:\d+: train.ema_decay: .*\n'
-    assert re.subn(slow_ema, '', capsys.readouterr().out) == (''.join(f'{path}: no problems\n' for path in FILES), 11)
+    assert capsys.readouterr().out == ''.join(f'{path}: no problems\n' for path in FILES)
 
 
 def test_check_reports_problems_per_file(clip_root, tmp_path, capsys):

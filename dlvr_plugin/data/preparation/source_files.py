@@ -16,7 +16,7 @@ from dlvr_plugin.clips.dataset_origin import PIXELS, REBUILD, SOURCE_FILES, Doub
 from dlvr_plugin.clips.folder_contents import find_videos
 from dlvr_plugin.clips.lmdb_records import RawRecord
 from dlvr_plugin.clips.own_outputs import skip_restored
-from dlvr_plugin.clips.store_writer import short_digest
+from dlvr_plugin.clips.store_writer import short_digest, stamp_files
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.core.progress_bar import progress_bar
@@ -97,16 +97,6 @@ class SourceFiles:
             digests = self.digests(touched)
             changes['changed'] = [name for name in touched if not recorded[name].endswith(f' {digests[name]}')]
         return {kind: names for kind, names in changes.items() if names}
-
-
-def stamp_files(names: Iterable[str], paths: Iterable[str | Path]) -> str:
-    """Return a digest of some names, and of the sizes and times of files."""
-    try:
-        states = [os.stat(path) for path in paths]
-    except OSError:  # such as a broken link, which is reported when the file is read
-        return ''
-    # Unlike the modification time, the change time is not preserved if a file is replaced by a copy.
-    return short_digest([*names, *(f'{each.st_size} {each.st_mtime_ns} {each.st_ctime_ns}' for each in states)])
 
 
 def compare_source(root: Path, source: Path | None = None) -> Doubt | None:
