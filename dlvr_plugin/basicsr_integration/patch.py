@@ -25,15 +25,14 @@ class Patch:
     defect: str  # one-line description of the bug
     owner: Any  # the class or module that defines the function
     name: str
+    source: str  # hash of the buggy code in BasicSR 1.4.2; see ``hash_source``
     build: Callable[[Function], Function]  # takes the original function and returns the patched function
     install: Callable[[Function, Function], None] | None = None  # by default, the attribute of the owner is replaced
-    source: str = ''  # hash of the buggy code; by default, the one in ``STOCK_FUNCTIONS``
 
-    def __post_init__(self) -> None:
-        if not self.source:
-            names = (self.name, *(f'{each.__name__}.{self.name}' for each in getattr(self.owner, '__mro__', ())))
-            hashes = (stock_hash(name) for name in names if name in STOCK_FUNCTIONS)
-            object.__setattr__(self, 'source', next(hashes, 'unknown'))  # a fork may alias another class
+    @classmethod
+    def of_stock(cls, defect: str, owner: Any, name: str, build: Callable[[Function], Function]) -> 'Patch':
+        """Return a patch for a function that ``STOCK_FUNCTIONS`` lists."""
+        return cls(defect, *_with_hash(owner, name), build)
 
     def apply(self) -> bool:
         """Patch the function if its source matches BasicSR 1.4.2, and return True if it was patched.
@@ -65,21 +64,27 @@ class Patch:
 
 
 def patches(
-    defect: str, *places: tuple[Any, str], install: Callable[[Function, Function], None] | None = None
+    defect: str, *places: tuple[Any, ...], install: Callable[[Function, Function], None] | None = None
 ) -> Callable[[Function], tuple[Patch, ...]]:
     """Return a decorator that turns a wrapper function into one ``Patch`` per target function.
 
     The wrapper receives the original function as its first argument. Each target in ``places`` is a tuple
-    ``(module or class, function name)`` that ``STOCK_FUNCTIONS`` lists.
+    ``(module or class, function name)`` that ``STOCK_FUNCTIONS`` lists, or also has the expected source hash.
     """
 
     def patches_for(function: Function) -> tuple[Patch, ...]:
         def build(broken: Function) -> Function:
             return lambda *args, **kwargs: function(broken, *args, **kwargs)
 
-        return tuple(Patch(defect, *place, build, install) for place in places)
+        return tuple(Patch(defect, *_with_hash(*place), build, install) for place in places)
 
     return patches_for
+
+
+def _with_hash(owner: Any, name: str, source: str = '') -> tuple[Any, str, str]:
+    keys = (name, *(f'{each.__name__}.{name}' for each in getattr(owner, '__mro__', ())))
+    hashes = (stock_hash(key) for key in keys if key in STOCK_FUNCTIONS)
+    return owner, name, source or next(hashes, 'unknown')  # a fork may alias another class
 
 
 def replace_everywhere(old: Function, new: Function) -> None:

@@ -48,7 +48,7 @@ class Fork:
 
 
 def repair_of(name, source):
-    return Patch('is broken', Fork, name, source=source, build=lambda broken: lambda self: f'no longer {broken(self)}')
+    return Patch('is broken', Fork, name, source, build=lambda broken: lambda self: f'no longer {broken(self)}')
 
 
 def test_function_is_patched_if_its_source_hash_matches():
@@ -88,4 +88,4 @@ def test_source_hash_is_empty_if_source_code_is_unavailable():
 
 def test_class_that_a_fork_has_replaced_under_another_name_is_skipped(monkeypatch):
     monkeypatch.setattr('dlvr_plugin.basicsr_integration.patch._is_logged', {})
-    assert not Patch('is broken', Fork, 'of_another_version', build=lambda broken: broken).apply()
+    assert not Patch.of_stock('is broken', Fork, 'of_another_version', build=lambda broken: broken).apply()

@@ -91,6 +91,6 @@ def _first_host(node_list: str) -> str:
 _PYTORCH = 'the pytorch launcher divides by the GPU count (zero on a CPU) and uses RANK instead of LOCAL_RANK'
 _SLURM = 'the slurm launcher divides by the GPU count (zero on a CPU), and gives all jobs the same port'
 PATCHES = (
-    Patch(_PYTORCH, dist_util, '_init_dist_pytorch', lambda broken: init_dist_pytorch),
-    Patch(_SLURM, dist_util, '_init_dist_slurm', lambda broken: init_dist_slurm),
+    Patch.of_stock(_PYTORCH, dist_util, '_init_dist_pytorch', lambda broken: init_dist_pytorch),
+    Patch.of_stock(_SLURM, dist_util, '_init_dist_slurm', lambda broken: init_dist_slurm),
 )

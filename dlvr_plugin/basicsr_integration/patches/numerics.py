@@ -80,5 +80,5 @@ _CONVOLUTION = (
 )
 PATCHES = (
     *_average_buffers,
-    Patch(_CONVOLUTION, DCNv2Pack, 'forward', lambda broken: forward_dcn),
+    Patch.of_stock(_CONVOLUTION, DCNv2Pack, 'forward', lambda broken: forward_dcn),
 )

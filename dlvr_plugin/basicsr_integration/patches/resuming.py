@@ -65,9 +65,9 @@ _EDVR = 'after resuming, EDVR no longer freezes the layers outside its fusion mo
 _FLOW = 'after resuming, recurrent models no longer freeze their flow network'
 _keep_fusion, _keep_flow = _keep_frozen(*WARM_UPS['tsa_iter']), _keep_frozen(*WARM_UPS['fix_flow'])
 PATCHES = (
-    Patch(_STATE, train, 'load_resume_state', lambda broken: _load_common_state),
-    Patch(_COPY, train, 'copy_opt_file', lambda broken: _keep_option_file),
-    Patch(_EDVR, EDVRModel, 'optimize_parameters', _keep_fusion),
-    Patch(_FLOW, VideoRecurrentModel, 'optimize_parameters', _keep_flow),
-    Patch(_FLOW, VideoRecurrentGANModel, 'optimize_parameters', _keep_flow),
+    Patch.of_stock(_STATE, train, 'load_resume_state', lambda broken: _load_common_state),
+    Patch.of_stock(_COPY, train, 'copy_opt_file', lambda broken: _keep_option_file),
+    Patch.of_stock(_EDVR, EDVRModel, 'optimize_parameters', _keep_fusion),
+    Patch.of_stock(_FLOW, VideoRecurrentModel, 'optimize_parameters', _keep_flow),
+    Patch.of_stock(_FLOW, VideoRecurrentGANModel, 'optimize_parameters', _keep_flow),
 )

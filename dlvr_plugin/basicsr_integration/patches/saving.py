@@ -162,8 +162,8 @@ _LOADING = (
     'and validation use different weights, and EMA cannot be initialized from published weights'
 )
 PATCHES = (
-    Patch(_PARTS, BaseModel, 'save_network', lambda broken: save_network),
-    Patch(_PARTS, BaseModel, 'save_training_state', lambda broken: save_training_state),
-    Patch(_LOADING, BaseModel, 'load_network', lambda broken: load_network),
+    Patch.of_stock(_PARTS, BaseModel, 'save_network', lambda broken: save_network),
+    Patch.of_stock(_PARTS, BaseModel, 'save_training_state', lambda broken: save_training_state),
+    Patch.of_stock(_LOADING, BaseModel, 'load_network', lambda broken: load_network),
     *_remember_best_metrics,
 )

@@ -38,5 +38,5 @@ def _with_own_convolution(forward: Function) -> Function:
 _CONVOLUTION = 'the deformable convolution is slow on a CPU, and crashes on NaN offsets'
 PATCHES = (
     *_complete,
-    Patch(_CONVOLUTION, basicvsrpp.SecondOrderDeformableAlignment, 'forward', _with_own_convolution),
+    Patch.of_stock(_CONVOLUTION, basicvsrpp.SecondOrderDeformableAlignment, 'forward', _with_own_convolution),
 )
