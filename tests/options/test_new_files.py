@@ -148,7 +148,7 @@ def test_time_budget_config_enables_bfloat16_on_supported_gpus(here, monkeypatch
 
 @pytest.mark.parametrize(
     ('name', 'num_frame', 'host_model'),
-    [('SRVGGNetCompact', 3, 'SRModel'), ('EDVR', 5, 'VideoBaseModel'), ('FRNet', 7, 'VideoRecurrentModel')],
+    [('SRVGGNetCompact', 3, 'SRModel'), ('EDVR', 5, 'EDVRModel'), ('FRNet', 7, 'VideoRecurrentModel')],
 )
 def test_finetune_flag_generates_option_files_for_pretrained_network(here, monkeypatch, name, num_frame, host_model):
     monkeypatch.setattr(time_budget, 'measure_step', lambda document, root: 3.0)
