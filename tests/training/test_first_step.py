@@ -40,9 +40,9 @@ def test_trial_step_leaves_training_state_unchanged(run, monkeypatch, changes):
     seen = []
     try_out = setup.Training.try_out
 
-    def watched(training):
+    def watched(training, *args):
         seen.append(everything(training))
-        try_out(training)
+        try_out(training, *args)
         seen.append(everything(training))
 
     monkeypatch.setattr(setup.Training, 'try_out', watched)

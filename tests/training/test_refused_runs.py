@@ -84,7 +84,7 @@ def options(clip_root, kind, changes):
         (SPACE, {'network_g.num_feat': 12, 'network_g.deformable_groups': 8}, ['network_g', 'deformable_groups']),
         (SPACE, {'network_g.num_feat': 0}, ['network_g']),
         (SPACE, {'network_g.num_in_ch': 1}, ['network_g', '3 channels']),
-        (SPACE, {'network_g.center_frame_idx': 7}, ['network_g', 'index 7 is out of bounds']),
+        (SPACE, {'network_g.center_frame_idx': 7}, ['network_g.center_frame_idx is 7', '~']),
         (SPACE, {'network_t.num_in_ch': 1}, ['network_t', '1 channels']),
         (SPACE, {'network_t': {'type': 'FRNet'}}, ['network_t', 'FRNet']),
         (SPACE, {'network_t.num_feat': [8, 8]}, ['discriminative_opt.layers', '[1, 2]']),

@@ -82,6 +82,7 @@ def test_batch_keeps_results_of_chunks_unless_it_is_forced(shapes):
 def test_shortage_of_main_memory_is_reported_before_the_first_frame(monkeypatch, host_log, shapes, mebibytes, warns):
     monkeypatch.setattr(autotune, 'available_memory', lambda: 2**40 if shapes else mebibytes * 2**20)
     monkeypatch.setattr(autotune, '_uses_main_memory', lambda engine: False)
+    monkeypatch.setattr('dlvr_plugin.tools.restoration.pipeline.accepts_tiles', lambda *_: True)  # it runs a crop
     restore('clips/in -o out --tile 96 --tile-overlap 8')
     assert any('of main memory' in line for line in host_log) == warns
 
