@@ -111,14 +111,15 @@ def _schedules_kept(model: Any) -> Iterator[None]:
     """Undo changes to the optimizers' settings and the schedulers, which would otherwise add up over the frames."""
     groups = [group for each in model.optimizers for group in each.param_groups]
     settings = [{key: group[key] for key in _SCHEDULED if key in group} for group in groups]
-    schedulers = list(model.schedulers)
+    schedulers: list[object] = list(model.schedulers)
     for each in schedulers:  # SequentialLR and ChainedScheduler contain further schedulers
         schedulers += [inner for inner in getattr(each, '_schedulers', ()) if inner not in schedulers]
     states = [_copied(vars(each)) for each in schedulers]
     try:
         yield
     finally:
-        for place, saved in zip([*groups, *map(vars, schedulers)], [*settings, *states], strict=True):
+        places: list[Any] = [*groups, *map(vars, schedulers)]
+        for place, saved in zip(places, [*settings, *states], strict=True):
             if _is_same({key: place.get(key) for key in saved}, saved):
                 continue
             if not hasattr(model, '_dlvr_keeps_rates'):

@@ -118,7 +118,7 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
     if capabilities.has_safeguards:  # a fork may parse its options in a function that returns at once
         close_with_caller(pipeline)
     reject_ignored_options(opt, capabilities)
-    adapters = {'get_root_logger': open_script_log, 'make_exp_dirs': _make_folders}
+    adapters: dict[str, Callable[..., Any]] = {'get_root_logger': open_script_log, 'make_exp_dirs': _make_folders}
     script.update({name: _Adapter(each, script[name]) for name, each in adapters.items() if name in script})
     _choose_default_weights(opt)
     if 'build_dataset' in script:
