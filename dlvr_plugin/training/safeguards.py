@@ -267,7 +267,7 @@ class Safeguards:
             raise DivergenceError(f'{name} has become NaN or infinite')
 
     def _check_tensors(self) -> None:
-        """Also cover the updates that bypass the guard, such as those of a model's own gradient scaler.
+        """Also cover the updates that bypass the guard, as with a model's own gradient scaler.
 
         This does not wait for the other processes, because a failed validation or a custom model saves in only one.
         """
