@@ -36,6 +36,8 @@ def take_first_step(model: BaseModel, batch: Mapping[str, Any], updates: Guarded
         last_iter: The last iteration of the run.
     """
     with _state_restored(model, updates.scalers.values()), muted():
+        # A custom step may save, for example its best weights. Restoring the attributes also removes these two.
+        model.save_network = model.save_training_state = lambda *args, **kwargs: None
         start = time.perf_counter()
         with suppress(DivergenceError), updates.only_batch():
             model.feed_data(for_each_tensor(dict(batch), torch.clone))
@@ -59,6 +61,7 @@ def _state_restored(model: BaseModel, scalers: Iterable[GradScaler]) -> Iterator
     objects = [(each, dict(vars(each))) for each in (*others, *modules)]
     parameters = [(each, each.requires_grad) for net in networks for each in net.parameters()]
     states = [(each, {key: dict(value) for key, value in each.state.items()}) for each in optimizers]
+    groups = [(each.param_groups, [(group, dict(group)) for group in each.param_groups]) for each in optimizers]
     tensors = [tensor for net in networks for tensor in (*net.parameters(), *net.buffers())]
     for _, state in states:
         for_each_tensor(state, tensors.append)
@@ -77,6 +80,10 @@ def _state_restored(model: BaseModel, scalers: Iterable[GradScaler]) -> Iterator
         for optimizer, state in states:
             optimizer.state.clear()
             optimizer.state.update(state)
+        for current, saved in groups:  # a custom step may add a group or change a rate
+            current[:] = [group for group, _ in saved]
+            for group, settings in saved:
+                group.update(settings)
         with torch.no_grad():
             for tensor, copied in zip(tensors, copies, strict=True):
                 tensor.copy_(copied)

@@ -30,7 +30,13 @@ _SMALL = {'num_block': 1, 'num_extract_block': 1, 'num_reconstruct_block': 1, 'n
 _SMALL_T = {'num_feat': [8, 8, 8, 8], 'num_feat_classifier': 8}
 _UNUSUAL = CHECKOUT / 'tests/basicsr_integration/unusual_classes.txt'
 _ENTRY_POINTS = {'script': ['basicsr.train'], 'dlvr': ['dlvr_plugin.cli', 'train']}
-_MODEL_OPTIONS = {'Unfreezes': {'how': 'adds early'}, 'LearnsLossWeights': {'terms': [2, 1]}}
+_MODEL_OPTIONS = {
+    'Unfreezes': {'how': 'adds early'},
+    'LearnsLossWeights': {'terms': [2, 1]},
+    'FeedsChannelsLast': {'channels_last': True},
+}
+_LAYERS = {'ReplacesLayers': ['batch', 'batch']}
+_NOT_RESUMABLE = ('Converts',)  # it renames its layers after loading them
 _BUNDLED = ('footage', 'phone', 'edvr-s-pixel', 'ovd-s-pixel')
 _FIXED_SIZES = {'--tile 0': (272, 272), '--tile 256 --tile-overlap 16': (256, 256)}
 
@@ -52,7 +58,8 @@ def list_cases(trees: list[Path]) -> Iterator[tuple[str, Case]]:
         yield file, partial(_option_file, file)
     for model in re.findall(r'@MODEL_REGISTRY.*\nclass (\w+)', _UNUSUAL.read_text('utf-8')):
         for name, words in _ENTRY_POINTS.items():
-            yield f'models/{model}/{name}', partial(_custom_model, model, words)
+            if (model, name) != ('DropsNaN', 'dlvr'):  # that command stops at any NaN loss
+                yield f'models/{model}/{name}', partial(_custom_model, model, words)
     for name, network in NETWORKS.items():
         yield f'restore/{name}', partial(_restoration, network, 'clip', '')
         yield f'restore/{name}/tiles', partial(_restoration, network, 'clip', '--tile 96 --tile-overlap 8')
@@ -122,7 +129,7 @@ def _custom_model(model: str, entry_point: list[str], folder: Path, tree: Path) 
     images = {'dataroot_gt': 'datasets/DF2K/val/GT', 'dataroot_lq': 'datasets/DF2K/val/LQ'}
     train = {'total_iter': 2, 'optim_g': {'type': 'Adam', 'lr': 0.01}, 'pixel_opt': {'type': 'HuberLoss'}}
     opt = {'name': 'run', 'model_type': model, 'scale': 4, 'num_gpu': 0, 'manual_seed': 0, 'imports': ['mine.py']}
-    opt |= {'network_g': {'type': 'Chain', 'kinds': ['conv', 'batch']}, 'path': {}}
+    opt |= {'network_g': {'type': 'Chain', 'kinds': _LAYERS.get(model, ['conv', 'batch'])}, 'path': {}}
     opt['datasets'] = {
         'train': {'name': 'data', 'type': 'ConstantDataset', 'batch_size_per_gpu': 2, 'num_worker_per_gpu': 0},
         'val': {'name': 'images', 'type': 'PairedImageDataset', 'io_backend': {'type': 'disk'}, **images},
@@ -131,7 +138,8 @@ def _custom_model(model: str, entry_point: list[str], folder: Path, tree: Path) 
     opt['val'] = {'val_freq': 2, 'save_img': False, 'metrics': {'psnr': {'type': 'calculate_psnr', 'crop_border': 0}}}
     opt['logger'] = {'print_freq': 1, 'save_checkpoint_freq': 2, 'use_tb_logger': False}
     command = [*entry_point, '-opt', write_options(opt, folder / 'run.yml').name]
-    return [command, [*command, '--auto_resume', '--force_yml', 'train:total_iter=4']]
+    resuming = [*command, '--auto_resume', '--force_yml', 'train:total_iter=4']
+    return [command] if model in _NOT_RESUMABLE else [command, resuming]
 
 
 def _restoration(network: dict[str, Any] | str, source: str, flags: str, folder: Path, tree: Path) -> Commands:

@@ -5,6 +5,9 @@
 - cases: ['models/OwnStep/*']
   kinds: [exit code, scores, files, weights]
   changelog: never saves weights that are not finite
+- cases: ['models/PassesMore/dlvr', 'models/Unfreezes/dlvr']
+  kinds: [exit code, scores, files, weights]
+  changelog: The trial step of `dlvr train`
 - cases: ['restore/FixedNet/*']
   kinds: [exit code, files]
   changelog: supports networks of a fixed input size again

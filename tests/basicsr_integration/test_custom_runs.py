@@ -445,3 +445,13 @@ def test_custom_loop_keeps_the_mode_of_its_optimizer():
     with _schedules_kept(SimpleNamespace(optimizers=[SimpleNamespace(param_groups=[group])], schedulers=[], opt={})):
         group.update(lr=2, train_mode=False)
     assert group == {'lr': 1, 'train_mode': False}
+
+
+@pytest.mark.parametrize('model', ['PassesMore', 'Unfreezes'])
+def test_trial_step_neither_saves_nor_changes_the_parameter_groups(opt, pipeline, monkeypatch, tmp_path, model):
+    monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
+    opt['train']['how'] = 'adds early'
+    opt['model_type'] = model
+    assert main(['train', '-opt', str(write_options(opt | {'name': 'dlvr'}, Path('dlvr.yml')))]) == 0
+    pipeline(opt)
+    assert_equal(*(torch.load(f'experiments/{name}/models/net_g_latest.pth')['params'] for name in ('dlvr', 'tiny')))
