@@ -141,12 +141,12 @@ def make_clip(folder: Path, num_frames: int, size: tuple[int, int], suffix: str 
         assert cv2.imwrite(str(folder / f'{index:08d}{suffix}'), np.ascontiguousarray(frame))
 
 
-def make_clips(root: Path, *, number: int = 3, length: int = 7) -> Path:
-    """Write 64x80 clips to ``GT``, and their bicubic downscaled versions to ``X4``."""
+def make_clips(root: Path, *, number: int = 3, length: int = 7, size: tuple[int, int] = (64, 80)) -> Path:
+    """Write clips to ``GT``, and their bicubic downscaled versions to ``X4``."""
     from tests.helpers import make_lq
 
     for index in range(number):
-        make_clip(root / 'GT' / f'{index:03d}', length, (64, 80), seed=index)
+        make_clip(root / 'GT' / f'{index:03d}', length, size, seed=index)
     make_lq(root / 'GT', root / 'X4')
     return root
 

@@ -63,7 +63,7 @@ def _disturb(event, batch):
         batch['lq'] = batch['lq'] * 1e25  # too large for float16, and its square also for the other types
     elif event == 'nan_sample':
         batch['gt'] = batch['gt'].clone()
-        batch['gt'][0, ..., 24, 24] = float('nan')
+        batch['gt'][0, ..., 12, 12] = float('nan')
     elif event == 'signal':
         os.kill(os.getpid(), signal.SIGTERM)
     elif event == 'failed_validation':

@@ -82,7 +82,7 @@ def options_of(case, shared, validation=None):
     """Return the options of a run on the files in ``shared``. It validates on the clips in ``validation``, if given."""
     host, network, layer = _GENERATORS[case.generator]
     host, has_t = f'Own{host}' if case.own_loop else host, case.method in ('paper', 'adversarial')
-    data = {'name': 'clips', 'type': 'ClipDataset', 'gt_size': 48, 'num_worker_per_gpu': 0, 'batch_size_per_gpu': 2}
+    data = {'name': 'clips', 'type': 'ClipDataset', 'gt_size': 32, 'num_worker_per_gpu': 0, 'batch_size_per_gpu': 2}
     data |= {'num_frame': 1 if case.generator == 'image' and not has_t else 3, **_roots(shared)}
     data['io_backend'] = {'type': 'disk'}
     has_window = has_t or case.generator == 'recurrent' or (case.method, case.generator) == ('frozen', 'window')

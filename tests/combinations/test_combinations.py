@@ -38,7 +38,7 @@ NOT_OF_TRAINING = ('networks', 'options', 'validated', 'best_metric_results', 'i
 
 @pytest.fixture(scope='module')
 def shared(tmp_path_factory):
-    root = make_clips(tmp_path_factory.mktemp('combinations'), number=2, length=4)
+    root = make_clips(tmp_path_factory.mktemp('combinations'), number=2, length=4, size=(32, 48))
     shutil.copy(Path(__file__).with_name('classes.txt'), root / 'combined_classes.py')
     return root
 
