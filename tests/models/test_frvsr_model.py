@@ -6,6 +6,7 @@ import torch.nn.functional as F
 from basicsr.models import build_model
 
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.evaluation.start.step_watch import watch_first_steps
 from tests.models.conftest import OPTIONS
 
 HUBER = {'type': 'HuberLoss', 'delta': 1.0}
@@ -96,6 +97,14 @@ def test_frvsr_model_works_as_host_model():
     assert any(not torch.equal(value, before[name]) for name, value in model.net_g.fnet.state_dict().items())
     model.test()
     assert model.output.shape == (2, 4, 3, 32, 32)
+
+
+def test_start_check_does_not_call_the_wrapped_loss_while_only_t_is_trained():
+    model = build_model(frvsr_options(over_space=True, warp_opt=HUBER, init_t_iters=1, total_iter=2))
+    watch_first_steps(model, is_strict=False)
+    model.feed_data(sample())
+    model.optimize_parameters(1)
+    assert {'l_t_real', 'l_warp'} & model.get_current_log().keys() == {'l_t_real'}
 
 
 def test_pingpong_loss_rejects_non_palindrome_clips():

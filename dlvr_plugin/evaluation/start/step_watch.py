@@ -3,11 +3,10 @@
 from typing import Any
 
 import torch
-from torch import nn
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.random_state import random_states_kept
-from dlvr_plugin.core.registries import is_of_plugin
+from dlvr_plugin.core.registries import LOSS_REGISTRY, is_of_plugin
 from dlvr_plugin.evaluation.start.step_errors import explain_shapes, explaining_step_errors
 from dlvr_plugin.losses.target_windows import is_window_of
 from dlvr_plugin.weights.held_losses import learned_losses_of
@@ -69,7 +68,9 @@ def _try_later_losses(model: Any) -> None:
     learned = [*learned_losses_of(model).values()]
     with random_states_kept():
         for name in ('cri_pix', 'perceptual_loss'):
-            if isinstance(loss := parts.get(name), nn.Module) and is_stock(type(loss)) and loss not in learned:
+            kind = type(loss := parts.get(name))
+            # A model may wrap its loss in a module that needs the state of its own step, as FRVSRModel does.
+            if callable(loss) and is_stock(kind) and kind.__name__ in LOSS_REGISTRY and loss not in learned:
                 result = loss(model.output, model.gt)
                 if name == 'perceptual_loss':
                     _, _ = result  # as BasicSR's step does
