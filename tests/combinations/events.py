@@ -1,12 +1,14 @@
 """Runs a combination in new processes, and causes its event there."""
 
 import errno
+import gc
 import itertools
 import os
 import runpy
 import signal
 from pathlib import Path
 
+from dlvr_plugin.data.clip_test_dataset import RecentFrames
 from dlvr_plugin.training.safeguards import Safeguards
 from tests.combinations.factors import PERIOD, TOTAL_ITER
 from tests.helpers import REPOSITORY
@@ -68,5 +70,7 @@ def _disturb(event, batch):
         os.kill(os.getpid(), signal.SIGTERM)
     elif event == 'failed_validation':
         Path(os.environ['DLVR_ROOT'], BROKEN_FRAME).write_bytes(b'not an image')
+        for reader in (each for each in gc.get_objects() if type(each) is RecentFrames):
+            reader._start('')  # a rank with one clip would still have that frame
     elif event != 'none':
         os.fsync = sync
