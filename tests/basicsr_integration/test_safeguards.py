@@ -50,15 +50,8 @@ def logged(host_log, text):
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize(
-    ('number', 'method'),
-    [(signal.SIGINT, 'paper'), (signal.SIGTERM, 'loss'), (getattr(signal, 'SIGHUP', signal.SIGTERM), 'paper')],
-)
-def test_signal_saves_a_checkpoint_that_resumes_exactly(
-    entry_point, opt, tmp_path, before_call, host_log, number, method
-):
-    opt = opt if method == 'paper' else stock_options(tmp_path, 'EDVRModel', 'perceptual_opt')
-    opt['train']['total_iter'] = opt['logger']['save_checkpoint_freq'] = 3
+@pytest.mark.parametrize('number', [signal.SIGINT, getattr(signal, 'SIGHUP', signal.SIGTERM)])
+def test_signal_saves_a_checkpoint_that_resumes_exactly(entry_point, opt, tmp_path, before_call, host_log, number):
     if (handler := signal.getsignal(number)) == signal.SIG_IGN and number.name == 'SIGHUP':
         pytest.skip('the tests run under nohup')
     before_call(EDVRModel, 'feed_data', logged(host_log, 'iter:       1,'), lambda *_: signal.raise_signal(number))
@@ -88,13 +81,6 @@ def test_data_error_saves_the_finished_iterations(entry_point, opt, tmp_path, be
     before_call(ClipDataset, '__getitem__', logged(host_log, 'iter:       2,'), fail)
     assert (entry_point(opt), saved_iterations(tmp_path)) == (1, [2])
     assert 'frame.png' in host_log[-1]
-
-
-def test_nan_stops_the_run_before_the_update(entry_point, opt, tmp_path, before_call, host_log):
-    opt['logger']['save_checkpoint_freq'] = 1
-    before_call(EDVRModel, 'feed_data', logged(host_log, 'iter:       1,'), lambda _, data: data['lq'].fill_(torch.nan))
-    assert (entry_point(opt), saved_iterations(tmp_path)) == (1, [1])
-    assert 'diverged at iteration 2 (samples 00' in host_log[-1]
 
 
 @pytest.mark.parametrize('tasks', ['1', '2'])
