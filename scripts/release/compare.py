@@ -74,22 +74,26 @@ def compare(name: str, before: Outcome | None, after: Outcome | None) -> Iterato
     intended = yaml.safe_load(INTENDED.read_bytes()) or ()
     for kind, text in found.items():
         rules = (each for each in intended if kind in each['kinds'])
-        is_intended = any(fnmatchcase(name, pattern) for each in rules for pattern in each['cases'])
+        is_intended = any(_matches(name, each['cases']) for each in rules)
         yield 'intended' if is_intended else 'DIFFERENT', f'{name}: {kind}: {text}'
+
+
+def _matches(name: str, patterns: list[str]) -> bool:
+    return any(fnmatchcase(name, pattern) for pattern in patterns)
 
 
 def main() -> int:
     """Print each finding, and then their numbers."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument('release', help='commit or tag')
-    parser.add_argument('--only', default='*', metavar='PATTERN', help="cases to run, such as 'restore/*'")
+    parser.add_argument('--only', nargs='+', default=['*'], metavar='PATTERN', help="cases, such as 'restore/*'")
     parser.add_argument('--to', metavar='COMMIT', help='compare with this commit instead of the checkout')
     args, verdicts = parser.parse_args(), []
     with ExitStack() as stack:
         work = Path(stack.enter_context(tempfile.TemporaryDirectory())).resolve()
         trees = [export(args.release, work / 'release'), export(args.to, work / 'other') if args.to else CHECKOUT]
-        if not (cases := [each for each in list_cases(trees) if fnmatchcase(each[0], args.only)]):
-            parser.error(f'no case matches {args.only!r}. Their names start with options/, models/ or restore/.')
+        if not (cases := [each for each in list_cases(trees) if _matches(each[0], args.only)]):
+            parser.error(f'no case matches {args.only}. Their names start with options/, models/ or restore/.')
         versions = [Version(tree, work, stack) for tree in trees]
         write_data(work)
         for name, case in progress_bar(cases, desc='Comparing', unit='case'):

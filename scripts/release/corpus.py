@@ -18,6 +18,7 @@ CHECKOUT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(CHECKOUT))
 from dlvr_plugin.core.random_state import seeded_on_cpu  # noqa: E402
 from dlvr_plugin.core.user_modules import load_user_classes  # noqa: E402
+from tests.conftest import make_clip  # noqa: E402
 from tests.helpers import read_options, write_options  # noqa: E402
 from tests.option_workspace import make_workspace, save_weights, small_samples  # noqa: E402
 from tests.tools.restoration.videos import FIXED_SIZE_NETWORK, NETWORKS  # noqa: E402
@@ -28,6 +29,10 @@ Case = Callable[[Path, Path], Commands | None]
 
 _SMALL = {'num_block': 1, 'num_extract_block': 1, 'num_reconstruct_block': 1, 'num_blocks': 1, 'num_feat': 16}
 _SMALL_T = {'num_feat': [8, 8, 8, 8], 'num_feat_classifier': 8}
+_LARGE_CROPS = {
+    **{'name': 'large', 'type': 'ClipDataset', 'dataroot_gt': 'datasets/large', 'io_backend': {'type': 'disk'}},
+    **{'degradation': 'BI', 'gt_size': 256, 'num_frame': 3},
+}
 _UNUSUAL = CHECKOUT / 'tests/basicsr_integration/unusual_classes.txt'
 _ENTRY_POINTS = {'script': ['basicsr.train'], 'dlvr': ['dlvr_plugin.cli', 'train']}
 _MODEL_OPTIONS = {
@@ -48,6 +53,8 @@ def write_data(root: Path) -> None:
     for index in range(8):  # two shots
         photo = skimage.data.astronaut() if index < 5 else skimage.data.coffee()
         cv2.imwrite(str(clip / f'{index}.png'), photo[::2, ::2][60:108, 60 + index : 204 + index])
+    make_clip(root / 'datasets/large/000', 3, (256, 256))
+    make_clip(root / 'datasets/cached/000', 3, (144, 144))
     cv2.imwrite(str(root / 'datasets/image.png'), skimage.data.astronaut()[:272, :272])
 
 
@@ -101,8 +108,8 @@ def _option_file(name: str, folder: Path, tree: Path) -> Commands | None:
         val.update({'keep_best': None} if val.get('keep_best') == 'lpips' else {})
     if train:
         _shorten(small_samples(opt, name))
-    for data in opt['datasets'].values() if 'BasicVSR' in network['type'] else ():
-        _use_large_frames(data, opt['scale'])
+    if 'BasicVSR' in network['type']:
+        _use_large_frames(opt)
     write_options(opt, folder / 'run.yml')
     return [[f'basicsr.{"train" if train else "test"}', '-opt', 'run.yml']]
 
@@ -115,12 +122,19 @@ def _shorten(opt: dict[str, Any]) -> None:
     loss.update({'path': None} if loss.get('path') else {})
 
 
-def _use_large_frames(data: dict[str, Any], scale: int) -> None:
-    """Replace a validation set whose frames are too small for a flow network."""
-    if 'batch_size_per_gpu' not in data and 'Cache' not in data['type'] and 'dataroot_gt' in data:
-        data['dataroot_gt'] = 'datasets/REDS4/GT'
-        data.update({'dataroot_lq': f'datasets/REDS4/{"BIx4" if scale > 1 else "GT"}'} if 'dataroot_lq' in data else {})
-        data.pop('meta_info_file', None)
+def _use_large_frames(opt: dict[str, Any]) -> None:
+    """Replace the datasets whose frames are too small for a flow network, or do not match the cached features."""
+    for phase, data in opt['datasets'].items():
+        if phase == 'train':
+            if opt['network_g']['type'] == 'BasicVSRPlusPlus':
+                opt['datasets'][phase] = {**_LARGE_CROPS, 'num_worker_per_gpu': 0, 'batch_size_per_gpu': 1}
+        elif 'cache' in data:
+            data['dataroot_gt'] = 'datasets/cached'
+        elif 'Cache' not in data['type'] and 'dataroot_gt' in data:
+            data['dataroot_gt'] = 'datasets/REDS4/GT'
+            if 'dataroot_lq' in data:
+                data['dataroot_lq'] = f'datasets/REDS4/{"BIx4" if opt["scale"] > 1 else "GT"}'
+            data.pop('meta_info_file', None)
 
 
 def _custom_model(model: str, entry_point: list[str], folder: Path, tree: Path) -> Commands:
@@ -136,6 +150,8 @@ def _custom_model(model: str, entry_point: list[str], folder: Path, tree: Path) 
     }
     opt['train'] = train | {'scheduler': {'type': 'MultiStepLR', 'milestones': [3]}} | _MODEL_OPTIONS.get(model, {})
     opt['val'] = {'val_freq': 2, 'save_img': False, 'metrics': {'psnr': {'type': 'calculate_psnr', 'crop_border': 0}}}
+    if model == 'FeedsChannelsLast':  # it asserts a memory format that the script sets after the trial validation
+        del opt['val'], opt['datasets']['val']
     opt['logger'] = {'print_freq': 1, 'save_checkpoint_freq': 2, 'use_tb_logger': False}
     command = [*entry_point, '-opt', write_options(opt, folder / 'run.yml').name]
     resuming = [*command, '--auto_resume', '--force_yml', 'train:total_iter=4']

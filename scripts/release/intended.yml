@@ -8,6 +8,21 @@
 - cases: ['models/PassesMore/dlvr', 'models/Unfreezes/dlvr']
   kinds: [exit code, scores, files, weights]
   changelog: The trial step of `dlvr train`
+- cases:
+    - options/demo/*_2_discriminative_space.yml
+    - options/train/small/train_DBN_*
+    - options/train/small/train_EDVR_*
+    - options/train/small/train_OVD_*
+    - options/train/small/train_STFAN_*
+    - options/train/small/train_TecoGAN_*
+  kinds: [weights]
+  changelog: They now have a faster `ema_decay`
+- cases: ['options/test/EDVR/test_EDVR_M_deblur_DVD*']
+  kinds: [files]
+  changelog: name their set `DVD` instead of `REDS4`
+- cases: ['models/FeedsChannelsLast/script']
+  kinds: [exit code, files]
+  changelog: gets `train.channels_last` again
 - cases: ['restore/FixedNet/*']
   kinds: [exit code, files]
   changelog: supports networks of a fixed input size again
