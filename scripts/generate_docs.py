@@ -1,4 +1,4 @@
-"""Regenerate the reference pages and the benchmark's tables in docs/, and the JSON Schema for option files."""
+"""Regenerate the reference pages and the benchmark's tables in docs/, and the index and JSON Schema of option files."""
 
 import argparse
 import importlib
@@ -247,6 +247,14 @@ def format_results(page: str = 'docs/results.md') -> str:
     return re.sub(pattern, lambda match: f'{match[1]}\n\n{doc_table(match[2], match[3])}\n', text)
 
 
+def format_option_index() -> str:
+    """Return the README of the option files."""
+    sys.path.insert(0, str(ROOT / 'scripts'))
+    from option_index import format_index
+
+    return format_index()
+
+
 GENERATED = {
     'README.md': lambda: format_results('README.md'),
     'docs/results.md': format_results,
@@ -255,6 +263,7 @@ GENERATED = {
     'docs/cli.md': format_cli,
     'docs/api.md': format_api,
     'docs/options.md': format_reference,
+    'options/README.md': format_option_index,
     'options/schema.json': format_json_schema,
 }
 

@@ -29,7 +29,7 @@ def representatives(names):
 
     A file also counts as new if it has a dataset or a loss that no earlier one has.
     """
-    recommended, seen, chosen = (OPTIONS / 'README.md').read_text('utf-8'), set(), []
+    recommended, seen, chosen = (OPTIONS / 'README.md').read_text('utf-8').partition('## Index')[0], set(), []
     names = [name for name in names if 'BasicVSRPP' not in name]  # test_manual.py runs these, with larger frames
     for name in sorted(names, key=lambda name: (name not in recommended, 'small' not in name, name)):
         opt = read_options(OPTIONS / name)

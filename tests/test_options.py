@@ -167,11 +167,12 @@ def test_header_that_claims_the_papers_settings_names_its_differences():
             assert 'random_shift' in header or 'random_shift: 0' in body, path
 
 
-def test_exactly_the_listed_files_are_marked_as_unmaintained():
-    table = (OPTIONS / 'README.md').read_text('utf-8').partition('## Unmaintained')[2]
-    rows = filter(None, (re.findall('`(.*?)`', line) for line in table.splitlines()))
-    listed = {path for folder, *patterns in rows for each in patterns for path in (OPTIONS / folder).glob(each)}
-    assert listed == {path for path in OPTIONS.rglob('*.yml') if '# Unmaintained' in path.read_text('utf-8')}
+def test_index_has_a_status_and_a_purpose_for_every_option_file():
+    rows = re.findall(r'^\| \[\w+\]\((.+?)\) \| (.+?) \| \w.+ \|$', (OPTIONS / 'README.md').read_text('utf-8'), re.M)
+    status = dict(rows)
+    assert status.keys() == {path.relative_to(OPTIONS).as_posix() for path in OPTIONS.rglob('*.yml')}
+    assert status['demo/train_paper.yml'] == '**Recommended**'
+    assert status['demo/OVD_3_test.yml'] == 'Unmaintained'
 
 
 def test_no_option_file_has_an_ineffective_option():

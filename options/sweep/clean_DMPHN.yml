@@ -1,3 +1,4 @@
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Fine-tune the published DMPHN on camera shake, with L1 and with the learned loss.
 # scripts/benchmarks/quality/studies.py on_deblurring renders the clips, trains, and evaluates the restored frames.
 name: clean_DMPHN

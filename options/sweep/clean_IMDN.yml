@@ -1,3 +1,4 @@
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Fine-tune the published IMDN with the photographs and all settings of clean_PCARN.yml, to check that the loss does not
 # depend on the generator. Download the weights: python scripts/fetch_published.py imdn
 name: clean_IMDN

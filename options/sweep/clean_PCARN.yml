@@ -1,3 +1,4 @@
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Fine-tune PCARN-M's published L1 weights on clean photographs. scripts/benchmarks/quality/studies.py against_gan
 # downloads the images and weights, trains the cases with 3,000 iterations, and compares them with the GAN weights of
 # PCARN-M's authors.

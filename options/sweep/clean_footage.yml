@@ -1,3 +1,4 @@
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Fine-tune the default model of dlvr restore on pairs from the clean photographs, with L1 and with the learned loss.
 # scripts/benchmarks/quality/studies.py on_footage prepares the pairs, trains, and compares the results with the bundled
 # model.

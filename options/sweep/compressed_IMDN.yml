@@ -1,3 +1,4 @@
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Adapt the published IMDN to compressed video with L1, and fine-tune the result with the photographs and all settings
 # of clean_PCARN.yml. scripts/benchmarks/quality/studies.py on_footage downloads the weights, trains, and compares the
 # results.

@@ -1,3 +1,4 @@
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Fine-tune the published IMDN on photographs with the learned loss and with the usual baselines.
 # Download the weights: python scripts/fetch_published.py imdn
 # Prepare the dataset: python scripts/benchmarks/quality/split_photos.py PHOTOS datasets/photos
