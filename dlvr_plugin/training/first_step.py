@@ -83,6 +83,7 @@ def _state_restored(model: BaseModel, scalers: Iterable[GradScaler]) -> Iterator
         for current, saved in groups:  # a custom step may add a group or change a rate
             current[:] = [group for group, _ in saved]
             for group, settings in saved:
+                group.clear()  # some optimizers add their step counter
                 group.update(settings)
         with torch.no_grad():
             for tensor, copied in zip(tensors, copies, strict=True):

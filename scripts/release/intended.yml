@@ -5,7 +5,7 @@
 - cases: ['models/OwnStep/*']
   kinds: [exit code, scores, files, weights]
   changelog: never saves weights that are not finite
-- cases: ['models/PassesMore/dlvr', 'models/Unfreezes/dlvr']
+- cases: ['models/PassesMore/dlvr', 'models/Unfreezes/dlvr', 'models/CountsSteps/dlvr']
   kinds: [exit code, scores, files, weights]
   changelog: The trial step of `dlvr train`
 - cases:

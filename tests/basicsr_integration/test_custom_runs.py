@@ -447,7 +447,7 @@ def test_custom_loop_keeps_the_mode_of_its_optimizer():
     assert group == {'lr': 1, 'train_mode': False}
 
 
-@pytest.mark.parametrize('model', ['PassesMore', 'Unfreezes'])
+@pytest.mark.parametrize('model', ['PassesMore', 'Unfreezes', 'CountsSteps'])
 def test_trial_step_neither_saves_nor_changes_the_parameter_groups(opt, pipeline, monkeypatch, tmp_path, model):
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
     opt['train']['how'] = 'adds early'
