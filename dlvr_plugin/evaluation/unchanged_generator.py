@@ -83,13 +83,19 @@ def _in_all_processes(is_true: bool, *, is_distributed: bool) -> bool:
     return all(answers)
 
 
-def _hash_networks(model: Any) -> str:
-    """Hash all networks that may take part in restoring, which includes the EMA and a custom model's own."""
+def _hash_networks(model: Any) -> object:
+    """Hash all networks that may take part in restoring, which includes the EMA and a custom model's own.
+
+    If that is not possible, the result differs from all others.
+    """
     digest = hashlib.sha256()
     for name, net in vars(model).items():
         if isinstance(net, nn.Module) and name not in ('net_t', 'perceptual_loss') and not name.startswith('cri_'):
             for value in filter(torch.is_tensor, net.state_dict().values()):
-                digest.update(value.detach().cpu().contiguous().reshape(-1).view(torch.uint8).numpy().data)
+                try:
+                    digest.update(value.detach().cpu().contiguous().reshape(-1).view(torch.uint8).numpy().data)
+                except (RuntimeError, TypeError, ValueError):  # a sparse, quantized or lazy tensor
+                    return object()
     return digest.hexdigest()
 
 

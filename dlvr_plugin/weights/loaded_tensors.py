@@ -1,11 +1,11 @@
 """Records how many tensors a checkpoint supplied without strict loading, which leaves the others at random values."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import torch
-from torch import Tensor, nn
+from torch import nn
 
 from dlvr_plugin.core.errors import CheckpointError
 
@@ -23,14 +23,17 @@ class PartialLoad(NamedTuple):
     checksum: float
 
 
-def record_load(model: Any, letter: str, net: nn.Module, weights: Mapping[str, Tensor], path: str | Path) -> None:
-    """Remember which parameters of ``net_LETTER`` the last loaded ``weights`` did not contain, and the surplus."""
-    parameters, known = dict(net.named_parameters()), net.state_dict().keys()
+def record_load(model: Any, letter: str, net: nn.Module, result: Any, path: str | Path) -> None:
+    """Remember the missing and surplus tensors of ``net_LETTER`` from the ``result`` of its ``load_state_dict``.
+
+    The keys of the file would not tell, because a custom network may rename them. It may also return nothing.
+    """
+    parameters = dict(net.named_parameters())
     # Further parts, such as a head for training, are harmless. Further blocks of an existing part are not.
     parts = {name.partition('.')[0] for name in parameters}
-    unused = [name for name in weights if name not in known and name.partition('.')[0] in parts]
+    unused = [name for name in getattr(result, 'unexpected_keys', ()) if name.partition('.')[0] in parts]
     vars(model).setdefault(_UNUSED, {})[letter] = path, [name for name in unused if name.endswith('.weight')]
-    missing = [name for name, each in parameters.items() if name not in weights or weights[name].shape != each.shape]
+    missing = [name for name in getattr(result, 'missing_keys', ()) if name in parameters]
     records = vars(model).setdefault(_RECORDS, {})
     is_completing = records.pop(letter, None) is not None  # a custom model may load several files
     if missing and not is_completing:

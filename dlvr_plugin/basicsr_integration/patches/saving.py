@@ -134,9 +134,9 @@ def load_network(
         check_weights(weights, net.state_dict(), where=where, network=type(net).__name__, option=option)
     else:
         self._print_different_keys_loading(net, weights, strict)
-    net.load_state_dict(weights, strict=strict)
+    result = net.load_state_dict(weights, strict=strict)
     if f'net_{letter}' in vars(self) and self.get_bare_model(vars(self)[f'net_{letter}']) is net:
-        record_load(self, letter, net, weights, load_path)
+        record_load(self, letter, net, result, load_path)
 
 
 def _translate_key(content: dict[str, Any], path: str | Path, key: str | None) -> str | None:

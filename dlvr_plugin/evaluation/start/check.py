@@ -19,7 +19,7 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.random_state import random_states_kept
 from dlvr_plugin.core.registries import DATASET_REGISTRY, is_of_plugin
 from dlvr_plugin.evaluation.own_loops import has_stock_loop
-from dlvr_plugin.evaluation.start.loop_fit import explain_loop
+from dlvr_plugin.evaluation.start.loop_fit import STOCK_TEST_SETS, explain_loop
 from dlvr_plugin.evaluation.start.network_fit import explain_by_spec, explain_by_trial
 from dlvr_plugin.evaluation.start.pairs import (
     NUM_FRAMES,
@@ -64,8 +64,8 @@ def check_start(
         model: A BasicSR model.
         loaders: The validation or test loaders, by their key in ``datasets``.
         train_set: The training dataset, which is not read itself.
-        pairs: The datasets on which the generator is compared with plain upscaling. With 'known', a custom training
-            set is not built a second time.
+        pairs: The datasets on which the generator is compared with plain upscaling. With 'known', custom datasets
+            are not read, because that can change their later samples.
         has_own_loop: Whether the model validates with its own loop instead of the plugin's.
         trial_step: Runs a training step and undoes it. Without it, the first real steps are watched.
         naming: Returns a context manager that adds the location of an option section to errors.
@@ -84,7 +84,7 @@ def check_start(
         if not has_own_loop:
             with naming('datasets', section), _explaining_validation(model, section, loader.dataset, is_padded=True):
                 try_validation(model, loader)
-        elif validates_late and (misfit := _find_misfit(model, section, loader.dataset)):
+        elif validates_late and _is_known(loader.dataset) and (misfit := _find_misfit(model, section, loader.dataset)):
             _warn(model.start_warnings, f'{misfit} The first validation will fail.')
     if has_own_loop and loaders:
         model.validation = partial(_validate_and_explain, model, model.validation, dict(loaders))
@@ -136,7 +136,8 @@ def _compare_with_data(model: Any, loaders: Mapping[str, Any], train_set: Any, p
     is_callable = has_stock_methods(model, *('feed_data', 'test') * is_known)  # these may convert the frames
     is_trained = _has_weights(opt) and 'g' not in partial_loads(model)
     net = model.get_bare_model(model.net_g) if is_trained and is_callable else None
-    samplers = {section: partial(_sample_validation_set, opt, loader.dataset) for section, loader in loaders.items()}
+    datasets = {key: each.dataset for key, each in loaders.items() if pairs == 'all' or _is_known(each.dataset)}
+    samplers = {section: partial(_sample_validation_set, opt, dataset) for section, dataset in datasets.items()}
     if opt['is_train'] and (pairs == 'all' or opt['datasets']['train'].get('type') in _KNOWN_TRAINING_SETS):
         samplers = {'train': partial(training_pairs, opt, train_set), **samplers}
     for section, sample in samplers.items():
@@ -149,8 +150,12 @@ def _compare_with_data(model: Any, loaders: Mapping[str, Any], train_set: Any, p
     return None
 
 
+def _is_known(dataset: Any) -> bool:
+    return is_of_plugin(type(dataset)) or type(dataset).__name__ in STOCK_TEST_SETS
+
+
 def _readable(dataset: Any) -> Any:
-    """Return a dataset that the check may read. A custom one may sample its degradation from its own generator."""
+    """Return a dataset that the check may read. A fork may have added a random generator to a stock class."""
     return dataset if is_of_plugin(type(dataset)) else isolated(dataset)
 
 

@@ -16,7 +16,7 @@ from dlvr_plugin.evaluation.validation_frames import has_whole_clips
 
 _LOOPS = {'clips': 'VideoRecurrentModel', 'windows': 'VideoBaseModel', 'images': 'SRModel'}
 _DATASETS = {'clips': 'VideoRecurrentTestDataset', 'windows': 'VideoTestDataset', 'images': 'PairedImageDataset'}
-_KNOWN_SETS = (*_DATASETS.values(), 'SingleImageDataset', 'VideoTestDUFDataset', 'VideoTestVimeo90KDataset')
+STOCK_TEST_SETS = (*_DATASETS.values(), 'SingleImageDataset', 'VideoTestDUFDataset', 'VideoTestVimeo90KDataset')
 _NAMES = {'clips': 'whole clips', 'windows': 'windows of frames', 'images': 'single images'}
 _KINDS_OF_NETWORKS = {'clip': 'clips', 'window': 'windows', 'frame': 'images'}
 
@@ -29,7 +29,7 @@ def explain_loop(model: Any, section: str, dataset: Any, sample: Mapping[str, An
         return f'datasets.{section} has no ground truth, which val.metrics requires. Set dataroot_gt, or remove them.'
     if loop != 'images' and opt['is_train'] and val.get('save_img'):
         return f'val.save_img must be false, because {opt["model_type"]} cannot save frames during training.'
-    if type(dataset).__name__ not in _KNOWN_SETS:
+    if type(dataset).__name__ not in STOCK_TEST_SETS:
         return None
     data = 'clips' if has_whole_clips(dataset) else 'windows' if hasattr(dataset, 'data_info') else 'images'
     if loop == 'clips' and val.get('center_frame_only'):

@@ -5,6 +5,7 @@ Shapes: inputs are frames (B, C, h, w) or clips (B, T, C, h, w). Outputs and gro
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from copy import deepcopy
 from typing import Any
 
 import torch
@@ -14,6 +15,7 @@ from dlvr_plugin.archs import NetworkSpec, spec_of
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.log import muted
 from dlvr_plugin.core.random_state import random_states_kept
+from dlvr_plugin.core.registries import is_of_plugin
 from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.options.problems import value_at
 
@@ -22,23 +24,17 @@ _CHANNELS, _LENGTHS, _MULTIPLES = (3, 1, 4, 2), (5, 3, 7, 9, 11, 13, 15, 1, 2, 4
 
 
 @contextmanager
-def evaluating(net: nn.Module) -> Iterator[None]:
-    """Run a network without gradients or log messages, then restore its attributes, buffers and the random states."""
-    attributes = [(module, dict(vars(module)), dict(module.named_buffers(recurse=False))) for module in net.modules()]
-    buffers = [(each, each.clone()) for each in net.buffers()]
+def evaluating(net: nn.Module) -> Iterator[nn.Module]:
+    """Yield a copy of a network in evaluation mode, without gradients, log messages or changes to the random states.
+
+    It is a copy because ``eval`` and ``forward`` can have lasting effects, such as merging the weights of LoRA.
+    """
     with torch.no_grad(), random_states_kept(), muted():
-        try:
-            net.eval()
-            yield
-        finally:
-            for module, values, own_buffers in attributes:
-                vars(module).clear()
-                vars(module).update(values)
-                for name, each in own_buffers.items():
-                    setattr(module, name, each)
-            for each, copied in buffers:
-                if not each.equal(copied):  # an expanded buffer cannot be written
-                    each.copy_(copied)
+        copied = deepcopy(net)
+        if is_of_plugin(vars(copied).get('forward')):  # the wrapper for mixed precision calls the original
+            del copied.forward
+        copied.eval()
+        yield copied
 
 
 def explain_by_spec(opt: Mapping[str, Any], section: str, shape: Sequence[int]) -> str | None:
@@ -73,14 +69,14 @@ def explain_by_trial(
     spec = spec_of(opt.get('network_g'))
     side = spec.padded(_SIDE) if spec else _SIDE
     lead = tuple(lq.shape[1:-2])  # (T, C) or (C,)
-    with evaluating(net):
-        output = _try(net, lq, (*lead, side, side))
+    with evaluating(net) as trial:
+        output = _try(trial, lq, (*lead, side, side))
         if output is None:
-            return _explain_input(opt, section, net, lq, side)
+            return _explain_input(opt, section, trial, lq, side)
         sides = [each if each <= side else side + each % _SIDE for each in lq.shape[-2:]]
-        if not (is_padded and spec) and _try(net, lq, (*lead, *sides)) is None:
-            multiple = next((m for m in _MULTIPLES if _try(net, lq, (*lead, side + m, side + m)) is not None), _SIDE)
-            return _describe_size(opt, section, lq, multiple, spec)
+        if not (is_padded and spec) and _try(trial, lq, (*lead, *sides)) is None:
+            fitting = (m for m in _MULTIPLES if _try(trial, lq, (*lead, side + m, side + m)) is not None)
+            return _describe_size(opt, section, lq, next(fitting, _SIDE), spec)
     if gt is None or not torch.is_tensor(output) or output.dim() not in (4, 5):
         return None
     size = (each * output.shape[-1] // side for each in lq.shape[-2:])

@@ -143,8 +143,8 @@ def _restore_pairs(
     else:
         length = None if given == 1 or opt.get('host_model') == 'SRModel' else given if given > 0 else len(pairs[0].lq)
     try:
-        with evaluating(net):
-            restored = [_restore(net, pair.lq, length, only_middle=only_middle) for pair in pairs]
+        with evaluating(net) as trial:
+            restored = [_restore(trial, pair.lq, length, only_middle=only_middle) for pair in pairs]
     except Exception:
         if spec is not None:
             raise

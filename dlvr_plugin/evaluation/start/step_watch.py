@@ -11,11 +11,12 @@ from dlvr_plugin.evaluation.start.step_errors import explain_shapes, explaining_
 from dlvr_plugin.losses.target_windows import is_window_of
 from dlvr_plugin.weights.held_losses import learned_losses_of
 
-# Forks add their models to BasicSR's package, so the module does not identify these.
+# Forks add their classes to BasicSR's package, so the module does not identify these.
 _STOCK_MODELS = (
     *('BaseModel', 'SRModel', 'SRGANModel', 'ESRGANModel', 'SwinIRModel', 'RealESRGANModel', 'RealESRNetModel'),
     *('VideoBaseModel', 'EDVRModel', 'VideoGANModel', 'VideoRecurrentModel', 'VideoRecurrentGANModel'),
 )
+_STOCK_LOSSES = ('L1Loss', 'MSELoss', 'CharbonnierLoss', 'PerceptualLoss')
 VALIDATION_METHODS = ('feed_data', 'test', 'validation', 'dist_validation', 'nondist_validation')
 
 
@@ -69,8 +70,9 @@ def _try_later_losses(model: Any) -> None:
     with random_states_kept():
         for name in ('cri_pix', 'perceptual_loss'):
             kind = type(loss := parts.get(name))
-            # A model may wrap its loss in a module that needs the state of its own step, as FRVSRModel does.
-            if callable(loss) and is_stock(kind) and kind.__name__ in LOSS_REGISTRY and loss not in learned:
+            # An unregistered wrapper may need the state of its model's step, as in FRVSRModel.
+            is_known = kind.__name__ in (LOSS_REGISTRY if is_of_plugin(kind) else _STOCK_LOSSES)
+            if callable(loss) and is_known and loss not in learned:
                 result = loss(model.output, model.gt)
                 if name == 'perceptual_loss':
                     _, _ = result  # as BasicSR's step does

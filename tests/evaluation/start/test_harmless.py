@@ -2,6 +2,7 @@
 
 import random
 import sys
+from types import SimpleNamespace
 
 import numpy as np
 import pytest
@@ -11,6 +12,7 @@ from torch import nn
 from dlvr_plugin.evaluation.start import check
 from dlvr_plugin.evaluation.start.network_fit import evaluating
 from dlvr_plugin.options.yaml_reader import read_file
+from dlvr_plugin.training.precision import Precision
 from tests.basicsr_integration.stock_runs import weights_in
 from tests.command_line import dlvr
 from tests.evaluation.start.workspace import NO_VAL, VIMEO_TRAIN, included_file
@@ -49,17 +51,24 @@ def test_weights_and_random_states_equal_a_run_without_the_check(
     assert_equal(*results)
 
 
-def test_evaluating_restores_a_network_with_a_state():
-    class Counting(nn.BatchNorm1d):
+def test_evaluating_leaves_a_network_with_side_effects_unchanged():
+    class Merging(nn.BatchNorm1d):
+        def train(self, mode=True):
+            self.weight.data += not mode
+            return super().train(mode)
+
         def forward(self, x):
             self.hidden, self.running_var = x, self.running_var + torch.rand(2)
-            return self.running_mean.add_(1)
+            return self.running_mean.add_(self.weight)
 
-    net, state = Counting(2), torch.get_rng_state()
-    with evaluating(net):
-        net(torch.ones(2))
+    net, state = Merging(2), torch.get_rng_state()
+    Precision(
+        SimpleNamespace(net_g=net, device=torch.device('cpu'), optimizers=[], get_bare_model=lambda x: x), amp='bf16'
+    )
+    with evaluating(net) as trial:
+        assert trial(torch.ones(2)).tolist() == [2, 2]
     assert (net.training, hasattr(net, 'hidden'), state.equal(torch.get_rng_state())) == (True, False, True)
-    assert_equal(dict(net.state_dict()), dict(Counting(2).state_dict()))
+    assert_equal(dict(net.state_dict()), dict(Merging(2).state_dict()))
 
 
 def test_run_continues_if_the_comparison_fails(entry_point, real_data, monkeypatch, problems, host_log):

@@ -19,9 +19,13 @@ CLIPS = {'datasets.test.type': 'VideoRecurrentTestDataset', 'datasets.test.cache
 RECURRENT = {'model_type': 'VideoRecurrentModel'}
 CUSTOM_CLASSES = """
 import numpy as np
+import torch
+from basicsr.archs.edvr_arch import EDVR
 from basicsr.data.video_test_dataset import VideoTestDataset
 from basicsr.models.video_base_model import VideoBaseModel
-from basicsr.utils.registry import DATASET_REGISTRY, MODEL_REGISTRY
+from basicsr.utils.registry import ARCH_REGISTRY, DATASET_REGISTRY, LOSS_REGISTRY, MODEL_REGISTRY
+
+NOISE = np.random.RandomState()
 
 @DATASET_REGISTRY.register()
 class NoisyDataset(VideoTestDataset):
@@ -29,17 +33,38 @@ class NoisyDataset(VideoTestDataset):
 
     def __init__(self, opt):
         super().__init__(opt)
-        self.noise = np.random.RandomState(0)
+        NOISE.seed(0)
 
     def __getitem__(self, index):
         sample = super().__getitem__(index)
-        return {**sample, 'lq': sample['lq'] + 0.02 * self.noise.randn()}
+        return {**sample, 'lq': sample['lq'] + 0.02 * NOISE.randn()}
 
 @MODEL_REGISTRY.register()
 class Darkens(VideoBaseModel):
     def test(self):
         super().test()
         self.output -= 0.3
+
+@ARCH_REGISTRY.register()
+class Wraps(torch.nn.Module):
+    def __init__(self, **options):
+        super().__init__()
+        self.net = EDVR(**options)
+        self.state_dict, self.load_state_dict = self.net.state_dict, self.net.load_state_dict
+        self.forward = self.net.forward
+
+@ARCH_REGISTRY.register()
+class Sparse(EDVR):
+    def __init__(self, **options):
+        super().__init__(**options)
+        self.register_buffer('graph', torch.eye(3).to_sparse())
+
+@LOSS_REGISTRY.register()
+class NeedsGradient(torch.nn.Module):
+    __module__ = 'basicsr.losses.gradient_loss'
+
+    def forward(self, output, gt):
+        return torch.autograd.grad(output.pow(3).mean(), output, create_graph=True)[0].mean()
 """
 
 
@@ -117,4 +142,19 @@ def test_dataset_with_its_own_generator_keeps_its_scores(pipeline, real_data, mo
 def test_model_that_converts_the_output_gets_no_warning(pipeline, real_data, problems):
     changes = {'model_type': 'Darkens', 'path.pretrain_network_g': 'datasets/bright.pth'}
     pipeline(included_file('stock test', real_data, changes))
+    assert problems == []
+
+
+@pytest.mark.usefixtures('custom_classes')
+@pytest.mark.parametrize(
+    ('kind', 'changes'),
+    [
+        ('stock test', {'network_g.type': 'Wraps'}),
+        ('paper', SCRATCH | {'network_g.type': 'Sparse'}),
+        ('paper', {'train.pixel_opt': {'type': 'NeedsGradient'}}),
+    ],
+    ids=str,
+)
+def test_unusual_class_runs_without_a_warning(pipeline, real_data, problems, kind, changes):
+    pipeline(included_file(kind, real_data, changes))
     assert problems == []
