@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
 # Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
-# 2_finetune_loss.yml on all training clips, without validation.
+# Run 2_finetune_loss.yml on all training clips, without validation.
 name: demo_2_learned_loss
 model_type: EDVRModel
 scale: 4
