@@ -21,38 +21,47 @@ def answer(folders, choose, encoding='utf-8'):
 
 
 @pytest.mark.parametrize(
-    ('count', 'natural', 'expected'),
+    ('natural', 'expected'),
     [
-        (6, np.argmax, ['| 6 of 6 | 6 of 6 | Preferred, more natural |', '| 0 of 6 | Rival preferred, less natural |']),
-        (6, np.argmin, ['| 0 of 6 | Preferred, less natural |', '| 6 of 6 | Rival preferred, more natural |']),
-        (5, np.argmax, ['| None |'] * 2),  # p = 2 / 32; a second rater of the same crops does not lower it
+        ([np.argmax] * 3, 'More natural, 6-0, 6-0, 6-0'),
+        ([np.argmin] * 3, 'Less natural, 0-6, 0-6, 0-6'),
+        ([np.argmax, np.argmax, np.argmin], 'Raters disagree, 6-0, 6-0, 0-6'),
+        ([np.argmax, np.argmax, lambda _: 0], 'Raters disagree, 6-0, 6-0, 3-3'),  # always the left side
+        ([np.argmax] * 2, 'Too few raters, 6-0, 6-0'),
     ],
 )
-def test_each_question_has_its_own_share_and_verdict(tmp_path, count, natural, expected):
-    methods = gray_crops(count, Dark=50, Bright=200, Ours=100)
+def test_a_verdict_requires_three_raters_who_agree(tmp_path, natural, expected):
+    methods = gray_crops(6, Dark=50, Bright=200, Ours=100)
     assert ratings.rate(methods, 'Ours', tmp_path) == []
     answer(tmp_path.glob('sharp_*'), np.argmax, 'utf-16')  # as PowerShell saves it
-    answer(tmp_path.glob('natural_*'), natural)
+    for rater, choose in enumerate(natural, 1):
+        answer(tmp_path.glob(f'natural_{rater}_*'), choose)
     (file := tmp_path / 'ratings.csv').write_bytes(tables.csv_bytes(ratings.rate(methods, 'Ours', tmp_path)))
-    for line, end in zip(tables.rating_table(tables.read_csv(file)).splitlines()[2:], expected, strict=True):
-        assert line.endswith(end)
+    dark, bright = tables.rating_table(tables.read_csv(file)).splitlines()[2:]
+    assert dark == f'| Ours against Dark | Preferred, 6-0, 6-0, 6-0 | {expected} |'
+    assert bright.startswith('| Ours against Bright | Rival preferred, 0-6, 0-6, 0-6 |')
 
 
 def test_answers_apply_only_to_the_rated_images(tmp_path):
     ratings.rate(methods := gray_crops(Dark=50, Ours=100), 'Ours', tmp_path)
     answer(tmp_path.glob('*_1_*'), np.argmax)
-    assert '| 8 of 8 | 8 of 8 |' in tables.rating_table(ratings.rate(methods, 'Ours', tmp_path))
+    assert tables.rating_table(ratings.rate(methods, 'Ours', tmp_path)).count(', 8-0 |') == 2
     assert ratings.rate(gray_crops(Dark=50, Ours=101), 'Ours', tmp_path) == []
 
 
-def test_each_clip_counts_once_for_its_majority():
-    votes = {'a/won': 'left ' * 20, 'b/won': 'right tie tie', 'a/even': 'left right', 'a/lost': 'left right right'}
+def test_folders_that_earlier_releases_wrote_keep_their_names(tmp_path):
+    ratings.rate(gray_crops(Dark=50, Ours=100), 'Ours', tmp_path)
+    released = ['natural_1_b0993fcf', 'natural_2_3e9ee1ca', 'sharp_1_2c81e3ed', 'sharp_2_99e2433a']  # from 0.9
+    assert sorted(folder.name for folder in tmp_path.glob('*_[12]_*')) == released
+
+
+def test_ties_are_omitted_from_the_counts():
     answers = [
-        {'method': 'A', 'crop': f'{clip} y0 x{x}', 'left': 'A', 'right': 'B', 'answer': side}
-        for clip, sides in votes.items()
-        for x, side in enumerate(sides.split())
+        {'method': 'A', 'rater': rater, 'left': 'A', 'right': 'B', 'answer': side}
+        for rater, sides in (('2', 'tie tie'), ('1', 'left right right tie'))
+        for side in sides.split()
     ]
-    assert tables.wins_and_losses(answers) == (1, 2)
+    assert tables.wins_and_losses(answers) == [(1, 2), (0, 0)]
 
 
 def test_score_table_averages_clips_without_an_interval():

@@ -1,11 +1,11 @@
 """Writes blind pairs for raters, and joins their answers with the methods that the pairs show.
 
-The folder pairs has one subfolder for each of four raters. Each has one of the two questions, and all comparisons of a
+The folder pairs has one subfolder for each of six raters. Each has one of the two questions, and all comparisons of a
 task in its own order. Give a subfolder to a fresh rater who knows nothing about the methods, save the result in it as
 answers.txt, and run the command again.
 
-Crops of one clip are correlated, so each clip or image counts for the method with more votes. With six clips, a
-significant difference requires six wins. With several seeds, the crops alternate between them.
+One rater is one opinion, however many pairs it sees. A verdict therefore requires three raters per question who agree.
+With several seeds, the crops alternate between them.
 """
 
 import hashlib
@@ -55,7 +55,9 @@ def rate(methods: Mapping[str, Crops], subject: str, out: Path) -> list[Row]:
     Each rater gets another order and other sides. A folder is named after its images, so answers never apply to others.
     """
     rows: list[Row] = []
-    for seed, (question, rater) in enumerate(itertools.product(QUESTIONS, range(1, RATERS + 1))):
+    # The seed determines the folder's name. Stored answers are from the first two raters, so they keep their seeds.
+    raters = sorted(itertools.product(QUESTIONS, range(1, RATERS + 1)), key=lambda each: each[1] > 2)
+    for seed, (question, rater) in enumerate(raters):
         pairs = {f'{number:03d}.png': pair for number, pair in enumerate(blind_pairs(methods, subject, seed), 1)}
         digest = hashlib.sha256(b''.join(image.tobytes() for image, _ in pairs.values())).hexdigest()[:8]
         if not (folder := out / f'{question}_{rater}_{digest}').exists():

@@ -2,20 +2,18 @@
 
 import csv
 import io
-import re
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from statistics import fmean, geometric_mean
 from typing import Any
 
 from runs import format_mean, markdown
-from scipy.stats import binomtest
 
 Row = Mapping[str, Any]
 # The question 'sharp' asks for overall quality. Stored ratings contain that key.
 QUESTIONS = {'sharp': ('preferred', 'rival preferred'), 'natural': ('more natural', 'less natural')}
-RATERS = 2  # per question
+RATERS = 3  # per question
 COLUMNS = {  # the heading and the decimals
     'lpips': ('LPIPS ↓', 3),
     'dists': ('DISTS ↓', 3),
@@ -85,28 +83,34 @@ def best_method(rows: Sequence[Row]) -> str:
     return max(tied, key=lambda name: fmean(float(row['psnr']) for row in runs[name]))[0]
 
 
-def wins_and_losses(answers: Sequence[Row]) -> tuple[int, int]:
-    """Return the number of clips or images on which the method has more votes than its rival, and fewer.
+def wins_and_losses(answers: Sequence[Row]) -> list[tuple[int, int]]:
+    """Return for each rater how often the method won against its rival, and how often it lost. Ties are omitted."""
+    counts = []
+    for votes in grouped(sorted(answers, key=lambda row: int(row['rater'])), 'rater').values():
+        won = [row[row['answer']] == row['method'] for row in votes if row['answer'] != 'tie']
+        counts.append((sum(won), len(won) - sum(won)))
+    return counts
 
-    The crops of a clip are correlated, and all raters see the same crops, so each clip or image counts once.
-    """
-    leads: Counter[str] = Counter()
-    for row in answers:
-        if row['answer'] != 'tie':
-            leads[re.sub(r' y\d+ x\d+$', '', row['crop'])] += 1 if row[row['answer']] == row['method'] else -1
-    return sum(lead > 0 for lead in leads.values()), sum(lead < 0 for lead in leads.values())
+
+def _verdict(counts: Sequence[tuple[int, int]], better: str, worse: str) -> str:
+    """Judge one question. A rater tends to recognize a look and to vote alike on all pairs, so raters are counted."""
+    if len(counts) < RATERS:
+        return 'too few raters'
+    if all(wins > losses for wins, losses in counts):
+        return better
+    if all(wins < losses for wins, losses in counts):
+        return worse
+    return 'tied' if all(wins == losses for wins, losses in counts) else 'raters disagree'
 
 
 def rating_table(rows: Sequence[Row]) -> str:
-    """Format the method's share of the wins per question, and name each lead that passes a sign test at 5%."""
+    """Format each rater's wins and losses per question, with a verdict that requires all raters to agree."""
     lines = []
     for (method, rival), answers in grouped(rows, 'method', 'rival').items():
-        cells, findings = [], []
-        for question, (better, worse) in QUESTIONS.items():
-            wins, losses = wins_and_losses(asked := [row for row in answers if row['question'] == question])
-            cells.append(f'{wins} of {total}' if (total := wins + losses) else 'All tied' * bool(asked))
-            if total and binomtest(wins, total).pvalue < 0.05:
-                findings.append(better if wins > losses else worse)
-        lines.append([f'{method} against {rival}', *cells, ', '.join(findings).capitalize() or 'None'])
-    headings = (better.capitalize() for better, _ in QUESTIONS.values())
-    return markdown(['Model-labelled pairs', *headings, 'Significant difference'], lines)
+        cells = []
+        for question, outcomes in QUESTIONS.items():
+            counts = wins_and_losses([row for row in answers if row['question'] == question])
+            votes = (f'{wins}-{losses}' for wins, losses in counts)
+            cells.append(', '.join((_verdict(counts, *outcomes).capitalize(), *votes)))
+        lines.append([f'{method} against {rival}', *cells])
+    return markdown(['Model-labelled pairs', 'Overall quality', 'Naturalness'], lines)
