@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
 # Fine-tune BasicSR's official BasicVSR (x4), including its propagation layers, with the learned loss.
-# The result looks worse than the official weights.
+# With recipe: backbone, which the study sets, the result looks worse than the official weights.
 # Run it with: python scripts/benchmarks/quality/studies.py on_video whole
 name: train_BasicVSR_whole
 model_type: VideoRecurrentModel

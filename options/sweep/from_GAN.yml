@@ -1,6 +1,6 @@
 # Fine-tune two GAN-trained models with the learned loss, using the photographs and settings of clean_PCARN.yml.
-# scripts/benchmarks/quality/studies.py on_footage downloads the weights, trains, and compares the results with their
-# starting points.
+# scripts/benchmarks/quality/studies.py on_footage downloads the weights, trains with recipe: backbone, and compares the
+# results with their starting points.
 name: from_GAN
 base: options/published/train_PCARN_clean.yml
 seeds: [0]

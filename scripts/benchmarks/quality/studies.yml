@@ -19,6 +19,11 @@ steps:
     - python -c 'import importlib.util as u; exit(None if u.find_spec("transformers") else "Run pip install transformers.")'
     - photos
   judge: ['python {here}/compare_crops.py {1} --gt datasets/clean_photos/val --out results/on_footage/{0} CROP_FLAGS']
+  # The advice on what to fine-tune rests on the backbone recipe. The option files keep the default, and these runs have
+  # their own names, so that runs from those files can still be resumed.
+  from_gan:
+    - dlvr sweep run options/sweep/from_GAN.yml --only {0}
+      --force_yml name=from_GAN_backbone options:train.perceptual_opt:recipe=backbone
   imdn:
     - footage
     - fetch imdn
@@ -42,7 +47,9 @@ steps:
       path:pretrain_network_g={1} path:param_key_g={2} datasets:test:dataroot_gt=datasets/clean_val_long
       "datasets:test:clips=['00000','00010','00020','00030','00040']"
     - restore {0} {1} {2}
-  whole: ["train whole '{1}'", 'restore_both {0} experiments/train_BasicVSR_{0}/models/net_g_500.pth params_ema']
+  whole:
+    - train whole '--force_yml name=train_BasicVSR_{0} {1}'
+    - restore_both {0} experiments/train_BasicVSR_{0}/models/net_g_500.pth params_ema
   blind: ['python {here}/compare_clips.py {1}/{clips} {2}/{clips} --out results/on_video/{0}']
   vid4:
     - dlvr evaluate --gt datasets/Vid4/GT --results {1} --out results/on_video/{0}
@@ -83,15 +90,15 @@ studies:
   on_footage pcarn:
     - footage
     - fetch pcarn_m_gan
-    - dlvr sweep run options/sweep/from_GAN.yml --only PCARN 'PCARN L1'
-    - judge pcarn 'GAN={models}/pcarn_m_gan_x4.pth Ours=experiments/from_GAN_PCARN_seed0
-      L1=experiments/from_GAN_PCARN-L1_seed0 --opt options/published/train_PCARN_clean.yml'
+    - from_gan "PCARN 'PCARN L1'"
+    - judge pcarn 'GAN={models}/pcarn_m_gan_x4.pth Ours=experiments/from_GAN_backbone_PCARN_seed0
+      L1=experiments/from_GAN_backbone_PCARN-L1_seed0 --opt options/published/train_PCARN_clean.yml'
   on_footage realesr:
     - footage
     - python {here}/downloads.py realesr
-    - dlvr sweep run options/sweep/from_GAN.yml --only Real-ESRGAN 'Real-ESRGAN slow' 'Real-ESRGAN L1'
-    - judge realesr 'GAN={wdn} Excess=experiments/from_GAN_Real-ESRGAN_seed0
-      Slow=experiments/from_GAN_Real-ESRGAN-slow_seed0 L1=experiments/from_GAN_Real-ESRGAN-L1_seed0 --preset web'
+    - from_gan "Real-ESRGAN 'Real-ESRGAN slow' 'Real-ESRGAN L1'"
+    - judge realesr 'GAN={wdn} Excess=experiments/from_GAN_backbone_Real-ESRGAN_seed0
+      Slow=experiments/from_GAN_backbone_Real-ESRGAN-slow_seed0 L1=experiments/from_GAN_backbone_Real-ESRGAN-L1_seed0 --preset web'
   on_footage default:
     - footage
     - python {here}/downloads.py realesr shippable_photos
@@ -126,15 +133,15 @@ studies:
     - film train clean_clips_long 15
     - film val clean_val_long 120
     - restore_both official {official} params
-    - whole whole ''
-    - whole whole_pixel '--force_yml name=train_BasicVSR_whole_pixel train:perceptual_opt=~'
-    - whole whole_low '--force_yml name=train_BasicVSR_whole_low train:optim_g:lr=0.000025'
+    - whole whole_backbone train:perceptual_opt:recipe=backbone
+    - whole whole_pixel train:perceptual_opt=~
+    - whole whole_backbone_low 'train:perceptual_opt:recipe=backbone train:optim_g:lr=0.000025'
     - dlvr evaluate --gt datasets/clean_val_long --results official_long={test}_official_long/{clips}
-      whole_pixel_long={test}_whole_pixel_long/{clips} whole_long={test}_whole_long/{clips}
-      whole_low_long={test}_whole_low_long/{clips} --out results/on_video/long --metrics lpips psnr
+      whole_pixel_long={test}_whole_pixel_long/{clips} whole_long={test}_whole_backbone_long/{clips}
+      whole_low_long={test}_whole_backbone_low_long/{clips} --out results/on_video/long --metrics lpips psnr
       --clips 00000 00010 00020 00030 00040 EVALUATE_FLAGS
-    - vid4 whole 'official={test}_official/{clips} whole_pixel={test}_whole_pixel/{clips} whole={test}_whole/{clips}
-      whole_low={test}_whole_low/{clips}'
+    - vid4 whole 'official={test}_official/{clips} whole_pixel={test}_whole_pixel/{clips}
+      whole={test}_whole_backbone/{clips} whole_low={test}_whole_backbone_low/{clips}'
   # T trains for 100,000 iterations, and then alternately with the generator for 30,000. Both use the rate 1e-5, and one
   # three-frame window of 128x128 pixels per batch. The GAN starts from the same T, and uses VGG16. To add real footage,
   # cache it into the same folder first.
