@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# End-to-end demo: fine-tune a small EDVR with the paper's method and with the learned loss, and test it on a video.
+# End-to-end demo: fine-tune a small EDVR with the paper's method and with the learned loss, and test it on four clips.
 # It runs both side by side on two CPU cores. docs/tutorial.md explains each step.
 # Usage: scripts/demo.sh [--seed N] [--lpips-weights FILE]. Without FILE, the LPIPS weights (233 MB) are downloaded once.
 set -euo pipefail
@@ -84,7 +84,7 @@ if command -v nvidia-smi >/dev/null; then
 fi
 
 start data scripts/data_preparation/make_demo_data.py $data
-finish '[1/4] Preparing the LMDB datasets and the test video'
+finish '[1/4] Preparing the LMDB datasets and the test clips'
 
 for name in train_{paper,learned}; do
   start "$name" -m basicsr.train -opt "options/demo/$name.yml" --force_yml "manual_seed=$seed" ${weights[@]+"${weights[@]}"}
@@ -96,7 +96,10 @@ for name in pixel paper learned; do
   start "test_$name" -m basicsr.test -opt "options/demo/test_$name.yml"
   results+=("$name=results/demo_test_$name/visualization/video")
 done
-finish '[3/4] Restoring the test video with the three models'
+start test_longer -m basicsr.test -opt options/demo/test_pixel.yml \
+  --force_yml name=demo_test_longer path:pretrain_network_g=edvr-s-learned
+results+=(longer=results/demo_test_longer/visualization/video)
+finish '[3/4] Restoring the test clips, also with the included edvr-s-learned'
 
 start evaluate -m dlvr_plugin.cli evaluate --gt $data/GT --out results/demo_video --jobs 1 --results "${results[@]}" \
   --metrics lpips psnr ssim tof sharpness --missing leave-out ${lpips[@]+"${lpips[@]}"}
