@@ -21,6 +21,11 @@ from dlvr_plugin.method.recipes.texture_network import TextureNetT
 _BUNDLED_NETWORK = {'type': 'LossNetT', 'num_feat_classifier': CLASSIFIER_CHANNELS}
 _NETWORKS = {'LossNetT': LossNetT, 'TextureNetT': TextureNetT}  # these work without BasicSR
 _USE_NET_T = 'Use the net_t_*.pth of a DiscriminativeSpaceModel run, or remove path to use the bundled T.'
+_DEFAULTS_ADVICE = (
+    'uses its defaults: loss_weight 1, random_shift 0 and layers [1, 2, 3, 4] of the bundled T. They can draw cracks '
+    'or a grid. The measured settings are random_shift: 16, HuberLoss with loss_weight: 50, and 2000 iterations at a '
+    'learning rate of 1e-5 (docs/mix.md).'
+)
 
 
 class FrozenMatchingLoss(nn.Module):
@@ -48,6 +53,9 @@ class FrozenMatchingLoss(nn.Module):
             matching['layers'] = FeatureMatching.layers[: self.net_t.num_layers]
         self.matching = FeatureMatching(**matching, num_layers=self.net_t.num_layers)
         self.loss_weight, self.random_shift = loss_weight, random_shift
+        is_bare = network_t is _BUNDLED_NETWORK and (loss_weight, random_shift) == (1, 0)
+        if is_bare and replace(self.matching, layers=tuple(self.matching.layers)) == FeatureMatching():
+            get_logger().info(f'{type(self).__name__} {_DEFAULTS_ADVICE}')
 
     def train(self, mode: bool = True) -> 'FrozenMatchingLoss':
         """Set the training mode, but always keep the frozen loss network in evaluation mode."""

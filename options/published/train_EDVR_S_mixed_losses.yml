@@ -1,5 +1,6 @@
 # yaml-language-server: $schema=../schema.json
 # Fine-tune all layers of edvr-s-pixel in the stock EDVRModel, with the paper's three losses and a frozen T.
+# Run it with: python scripts/bundled_model/edvr_s/paper_losses.py mixed_edvr
 name: train_EDVR_S_mixed_losses
 model_type: EDVRModel
 scale: 4
@@ -55,12 +56,12 @@ train:
     milestones: [200000]
     gamma: 0.5
 
-  total_iter: 1000
+  total_iter: 2000
   warmup_iter: -1
 
   pixel_opt:
     type: HuberLoss
-    loss_weight: 10.0  # colors drift with a frozen T and a weight of 1
+    loss_weight: 50.0  # lower weights draw false cracks and outlines
     delta: 0.01
   perceptual_opt:
     type: DiscriminativeSpaceLoss  # ContentMatchingLoss plus RelationMatchingLoss

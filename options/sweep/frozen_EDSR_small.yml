@@ -33,7 +33,7 @@ cases:
   T:
     options:
       train.perceptual_opt: {type: DiscriminativeSpaceLoss, random_shift: 16}
-      train.pixel_opt.loss_weight: 10.0  # colors drift with a weight of 1
+      train.pixel_opt.loss_weight: 10.0  # kept so that started sweeps resume; docs/mix.md recommends 50
   VGG:
     options:
       train.perceptual_opt: {type: ShiftedPerceptualLoss, vgg_type: vgg16, layer_weights: {conv5_3: 1}}

@@ -90,7 +90,7 @@ cases:
     base: options/published/train_IMDN_LPIPS.yml
     options:
       train.perceptual_opt: {type: DiscriminativeSpaceLoss, random_shift: 16}
-      train.pixel_opt.loss_weight: 10.0  # colors drift with a weight of 1
+      train.pixel_opt.loss_weight: 10.0  # kept so that started sweeps resume; docs/mix.md recommends 50
   Against T, with LPIPS:
     label: Adversarial + LPIPS loss
     base: options/published/train_IMDN_Adversarial.yml

@@ -68,7 +68,22 @@ def test_mixed_option_file_trains_the_stock_model_on_equation_six():
     torch.manual_seed(1)
     content, relation, _ = terms(*shift_at_random(frames, 16))
     assert log['l_percep'] == pytest.approx((content + relation).item(), abs=relation.item() / 100)
-    assert log['l_pix'] == pytest.approx(10 * terms(*frames)[2].item(), rel=1e-5)
+    assert log['l_pix'] == pytest.approx(50 * terms(*frames)[2].item(), rel=1e-5)
+
+
+@pytest.mark.parametrize('name', ['DiscriminativeSpaceLoss', 'ContentMatchingLoss', 'RelationMatchingLoss'])
+def test_only_bare_defaults_log_the_measured_settings(name, host_log):
+    for changed in ({'random_shift': 16}, {'loss_weight': 0.1}, {'layers': [1, 2, 3]}):
+        build_loss({'type': name, **changed})
+    assert not [line for line in host_log if 'defaults' in line]
+    loss = build_loss({'type': name})
+    loss(torch.rand(1, 3, 32, 32), torch.rand(1, 3, 3, 32, 32))
+    (line,) = (line for line in host_log if 'defaults' in line)
+    assert (loss.loss_weight, loss.random_shift, list(loss.matching.layers)) == (1, 0, [1, 2, 3, 4])
+    assert f'{name} uses its defaults: loss_weight 1, random_shift 0 and layers [1, 2, 3, 4]' in line
+    train = read_options(REPOSITORY / 'options/published/train_EDVR_S_mixed_losses.yml')['train']
+    shift, weight = train['perceptual_opt']['random_shift'], train['pixel_opt']['loss_weight']
+    assert f'random_shift: {shift}, HuberLoss with loss_weight: {weight:g}, and {train["total_iter"]} iter' in line
 
 
 @pytest.mark.parametrize('delta', [0.01, 0.1])

@@ -2,8 +2,9 @@
 # Fine-tune BasicSR's official EDVR-M (x4) in the stock EDVRModel, with the paper's content, relation and Huber losses.
 # REDSRecurrentDataset returns the whole ground-truth window, which the relation loss requires.
 # To train with DLVR_PATCHES=0, pass --codec png to prepare_reds.sh. On a CPU, also pass --force_yml 'val=~'.
-# Differences from the paper: T is the bundled network and stays frozen, its input is shifted at random, and the pixel
-# loss has the weight 10. A frozen T can leave hatching on textures (docs/mix.md).
+# Differences from the paper: T is the bundled network and stays frozen, its input is shifted at random, the pixel
+# loss has the weight 50, and the run is short. These settings were measured on a smaller EDVR with other data and a
+# batch size of 1 (docs/results.md#mixing).
 # Download the weights first: dlvr models --download edvr-m-reds
 # This file has run only for a few iterations, with random weights and a small stand-in for the data.
 name: train_EDVR_M_x4_SR_REDS4_mixed_losses
@@ -77,12 +78,12 @@ train:
     milestones: [200000]
     gamma: 0.5
 
-  total_iter: 30000
+  total_iter: 2000  # the generator can exploit a frozen T in a longer run
   warmup_iter: -1
 
   pixel_opt:
     type: HuberLoss
-    loss_weight: 10.0  # colors drift with a frozen T and a weight of 1
+    loss_weight: 50.0  # lower weights draw false cracks and outlines
     delta: 0.01
   perceptual_opt:
     type: DiscriminativeSpaceLoss  # ContentMatchingLoss plus RelationMatchingLoss
@@ -95,7 +96,7 @@ train:
     delta: 0.01
 
 val:  # BasicSR's own validation supports these options. The test file adds LPIPS and tOF.
-  val_freq: !!float 5e3
+  val_freq: 1000
   save_img: false
   metrics:
     psnr:
@@ -105,7 +106,7 @@ val:  # BasicSR's own validation supports these options. The test file adds LPIP
 
 logger:
   print_freq: 100
-  save_checkpoint_freq: !!float 5e3
+  save_checkpoint_freq: 500
   use_tb_logger: true
   wandb:
     project: ~

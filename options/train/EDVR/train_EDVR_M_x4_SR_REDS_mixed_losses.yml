@@ -2,6 +2,7 @@
 # Fine-tune EDVR-M (x4) with BasicSR's own EDVRModel, adding the plugin's losses through options only: a Huber pixel
 # loss, and a content loss on the features of a trained, frozen T. For the recommended loss, which needs no trained T,
 # see train_EDVR_M_x4_SR_REDS_LearnedLoss.yml. For the relation loss, see train_EDVR_M_x4_SR_REDS4_mixed_losses.yml.
+# The weights, the rate and the length were measured with the bundled T on a smaller EDVR (docs/results.md#mixing).
 name: train_EDVR_M_x4_SR_REDS_mixed_losses
 model_type: EDVRModel
 scale: 4
@@ -74,12 +75,12 @@ train:
     milestones: [200000]
     gamma: 0.5
 
-  total_iter: 30000
+  total_iter: 2000  # the generator can exploit a frozen T in a longer run
   warmup_iter: -1
 
   pixel_opt:
     type: HuberLoss
-    loss_weight: 10.0  # colors drift with a frozen T and a weight of 1
+    loss_weight: 50.0  # lower weights draw false cracks and outlines
     delta: 0.01
   perceptual_opt:
     type: DiscriminativeSpaceLoss
@@ -90,7 +91,7 @@ train:
     delta: 0.01
 
 val:
-  val_freq: !!float 5e3
+  val_freq: 1000
   save_img: false
   skip_frames: 2
   metrics:
@@ -107,7 +108,7 @@ val:
 
 logger:
   print_freq: 100
-  save_checkpoint_freq: !!float 5e3
+  save_checkpoint_freq: 500
   use_tb_logger: true
   wandb:
     project: ~

@@ -3,7 +3,7 @@
 import argparse
 import itertools
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 
@@ -33,6 +33,16 @@ from dlvr_plugin.core.platforms import keep_freed_memory
 _ROWS = 4  # per contact sheet
 
 
+def folders_of(models: Sequence[Model], restored: Callable[[Path], Path], gt: Path) -> list[Path]:
+    """Return each model's clips, given the function that restores them. Blends start from the first model."""
+    return [
+        blend_like(gt, *map(restored, (models[0].weights, each.weights, each.psnr_of)))
+        if each.psnr_of
+        else restored(each.weights)
+        for each in models
+    ]
+
+
 class Comparison:
     """The evaluation of one task. Restored frames and scores are reused."""
 
@@ -48,12 +58,7 @@ class Comparison:
         """Return the folder of a set's ground truth, and one folder of restored clips per model."""
         folder, out = prepare_set(self.task, name, self.task.sets[name], self.args.device), self.root / 'frames' / name
         gt, restored = folder / 'gt', partial(restore_set, self.task, folder=folder, out=out, device=self.args.device)
-        return gt, [
-            blend_like(gt, *map(restored, (models[0].weights, each.weights, each.psnr_of)))
-            if each.psnr_of
-            else restored(each.weights)
-            for each in models
-        ]
+        return gt, folders_of(models, restored, gt)
 
     def score(self, models: Sequence[Model]) -> list[Row]:
         """Return one row per set and model."""

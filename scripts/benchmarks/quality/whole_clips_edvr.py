@@ -8,10 +8,12 @@ import argparse
 import sys
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import numpy as np
 from clip_sets import hash_images, prepare_set
+from comparison import folders_of
 from derived_folders import ORIGIN
 from downloads import fetch_weights
 from fine_tuning import Model
@@ -43,15 +45,15 @@ class WholeNetworks(WholeClips):
     def restore(self, name: str, models: Sequence[Model]) -> tuple[Path, list[Path]]:
         """Return the folder of a set's ground truth, and one folder of restored clips per model."""
         folder = prepare_set(self.task, name, self.task.sets[name], self.args.device)
-        return folder / 'gt', [self._restore_set(folder, each.weights) for each in models]
+        return folder / 'gt', folders_of(models, partial(self._restore_set, folder), folder / 'gt')
 
     def _renumbered(self, clips: Path) -> Path:
         """Return a copy of finished clips, whose frames have the same names as the ground truth."""
         if not (target := self.root / 'frames' / clips.name / hash_images(clips)[:12]).exists():
             reader = ClipReader(clips)
-            with atomic_folder(target) as partial:
+            with atomic_folder(target) as unfinished:
                 for clip in reader.names:
-                    write_clip(partial / clip, reader.read_frames(clip))
+                    write_clip(unfinished / clip, reader.read_frames(clip))
         return target
 
     def _restore_set(self, folder: Path, weights: Path) -> Path:
@@ -62,12 +64,12 @@ class WholeNetworks(WholeClips):
             return target
         model = load_model(weights, option_file=_OPTION_FILES.get(weights))
         engine = Engine(model.generator, EngineOptions(device=self.args.device, padding='reflection_circle'))
-        with atomic_folder(target) as partial:
+        with atomic_folder(target) as unfinished:
             for file in sorted(folder.glob(f'input/*/{FEATURES}')):
                 lq, clip = np.rint(np.load(file).astype(np.float32) * 255).astype(np.uint8), file.parent.name
                 frames = engine.restore(engine.restorer(lq.shape[1:3]), lq, ScenePart(0, len(lq), 0, len(lq)))
                 frames = progress_bar(frames, desc=f'{weights.stem} on {clip}', total=len(lq), unit='frame')
-                write_clip(partial / clip, (to_image(each)[..., ::-1] for each in frames))
+                write_clip(unfinished / clip, (to_image(each)[..., ::-1] for each in frames))
         return target
 
 

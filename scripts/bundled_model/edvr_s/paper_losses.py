@@ -1,6 +1,6 @@
-"""Fine-tune edvr-s-pixel with the paper's losses through BasicSR's script, as paper_losses.yml defines.
+"""Fine-tune edvr-s-pixel or BasicVSR with the paper's losses through BasicSR's script, as paper_losses.yml defines.
 
-The command downloads the data, and writes the last generator to experiments/edvr_s/NAME.safetensors. The scores and
+The command downloads the data, and writes the last network to experiments/edvr_s/NAME.safetensors. The scores and
 contact sheets of its checkpoints, on crops of five DAVIS clips, go to results/benchmark/paper_losses/NAME. Run it again
 to resume. If the folder stages contains a part of the run, training continues from there.
 """
@@ -25,7 +25,7 @@ from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.weights.checkpoint import read_weights
-from dlvr_plugin.weights.model_zoo import bundled_file
+from dlvr_plugin.weights.model_zoo import resolve_weights
 
 sys.path.append(str(Path(__file__).parents[2] / 'benchmarks' / 'quality'))
 from downloads import OTHER_SOURCES, fetch_listed
@@ -34,7 +34,7 @@ from tasks import START, VALIDATION, ClipSet
 from whole_clips import TASK, parse_flags
 from whole_clips_edvr import WholeNetworks
 
-_START = 'edvr-s-pixel'
+_EDVR = 'edvr-s-pixel'
 _VALIDATION_CLIPS = ClipSet(DATA / 'DAVIS_val', (192, 256), rated=(1, 1))
 
 
@@ -47,6 +47,7 @@ class Experiment:
     changes: Sequence[str] = ()  # arguments of --force_yml
     data: str = 'clean'  # or DAVIS_train
     t: str | None = None  # the experiment that has trained T
+    start: str = _EDVR  # the file's initial weights
     score_every: int = 0  # iterations; 0 means that only T is trained
 
     @property
@@ -82,7 +83,7 @@ def prepare_data(name: str, host: str) -> None:
     fetch_listed(davis, DATA, host, [_VALIDATION_CLIPS.source, DATA / name])
     if name == 'clean':
         fetch_material(host)
-        write_clean_clips(DATA, pretraining_of(_START))
+        write_clean_clips(DATA, pretraining_of(_EDVR))
     run_module('dlvr_plugin.cli', 'data', 'prepare', DATA / name, DATA / f'{name}.lmdb', '--degradation', 'BI')
 
 
@@ -92,7 +93,7 @@ def train(name: str, args: argparse.Namespace) -> None:
     if experiment.t:
         train(experiment.t, args)
     options, overrides = yaml.safe_load(experiment.option_file.read_bytes()), experiment.overrides(name)
-    check_origin(folder, [hash_file(bundled_file(_START)), options, overrides])
+    check_origin(folder, [hash_file(resolve_weights(experiment.start)), options, overrides])
     if (stage := HERE / 'stages' / f'{name}.pth').exists():
         unpack_stage(stage, folder)
     if last_iteration(folder) < experiment.iterations:
@@ -101,10 +102,11 @@ def train(name: str, args: argparse.Namespace) -> None:
         if args.lpips_weights and 'val=~' not in overrides and 'lpips' in options['val']['metrics']:
             overrides.append(f'val:metrics:lpips:weights={args.lpips_weights}')
         run_module('basicsr.train', '-opt', experiment.option_file, '--auto_resume', '--force_yml', *overrides)
-    if experiment.score_every:
-        content = pack(name, read_weights(folder / f'models/net_g_{experiment.iterations}.pth'), pretraining_of(_START))
+    weights = read_weights(folder / f'models/net_{"g" if experiment.score_every else "t"}_{experiment.iterations}.pth')
+    if experiment.start != _EDVR:
+        content = save(weights)  # rounding would change the frozen layers, whose features the tests share
     else:
-        content = save(halved(read_weights(folder / f'models/net_t_{experiment.iterations}.pth')))
+        content = pack(name, weights, pretraining_of(_EDVR)) if experiment.score_every else save(halved(weights))
     make_folder(OUTPUT)
     write_outputs({result_of(name): content})
     print(f'Wrote {result_of(name)}.')
@@ -119,7 +121,7 @@ def score(name: str, args: argparse.Namespace) -> None:
     models = [Model(f'{name} {iteration}', file) for iteration, file in files.items() if file.exists()]
     task = replace(TASK, name='paper_losses', cached=None, sets={VALIDATION: _VALIDATION_CLIPS})
     comparison = WholeNetworks(task, argparse.Namespace(**{**vars(args), 'mode': name}))
-    comparison.report([Model(START, bundled_file(_START)), *models], with_pairs=False)
+    comparison.report([Model(START, resolve_weights(EXPERIMENTS[name].start)), *models], with_pairs=False)
 
 
 def run(args: argparse.Namespace) -> None:

@@ -13,12 +13,18 @@ recipe_no_relation:
 recipe_restored_neighbors:
   {<<: *recipe, iterations: 5000, changes: ['train:discriminative_opt:fake=generated', 'datasets:train:num_frame=7']}
 
-# The short runs that choose the settings for a frozen T.
-pilot_1: &pilot
-  file: train_EDVR_S_mixed_losses.yml
-  iterations: 1000
-  score_every: 500
-  changes: ['train:perceptual_opt:layers=[1,2,3,4]', 'train:pixel_opt:loss_weight=30', 'train:optim_g:lr=0.00001', val=~]
-pilot_2:
+# The paper's losses with a frozen T in two stock models, and controls with a lower pixel weight.
+mixed_edvr: &edvr {file: train_EDVR_S_mixed_losses.yml, iterations: 2000, score_every: 500}
+mixed_edvr_weight_10: {<<: *edvr, changes: ['train:pixel_opt:loss_weight=10', val=~]}
+mixed_basicvsr: &basicvsr {file: train_BasicVSR_mixed_losses.yml, start: basicvsr-reds, iterations: 2000, score_every: 2000}
+mixed_basicvsr_weight_10: {<<: *basicvsr, changes: ['train:pixel_opt:loss_weight=10']}
+
+# The other short runs, against which the settings of mixed_edvr were chosen.
+pilot_weight_30: &pilot {<<: *edvr, iterations: 1000, changes: ['train:pixel_opt:loss_weight=30', val=~]}
+pilot_weight_30_davis: {<<: *pilot, data: DAVIS_train}
+pilot_weight_50_davis: {<<: *pilot, data: DAVIS_train, changes: [val=~]}
+pilot_weight_80_fast:
+  {<<: *pilot, changes: ['train:pixel_opt:loss_weight=80', 'train:optim_g:lr=0.00005', val=~]}
+pilot_three_layers_fast:
   <<: *pilot
   changes: ['train:perceptual_opt:layers=[1,2,3]', 'train:pixel_opt:loss_weight=3', 'train:optim_g:lr=0.00005', val=~]
