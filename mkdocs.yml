@@ -36,7 +36,6 @@ nav:
   - The methods:
       - how_it_works.md
       - results.md
-      - ablations.md
       - performance.md
   - Extras:
       - restore.md

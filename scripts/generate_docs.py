@@ -258,8 +258,6 @@ def format_option_index() -> str:
 GENERATED = {
     'README.md': lambda: format_results('README.md'),
     'docs/results.md': format_results,
-    'docs/ablations.md': lambda: format_results('docs/ablations.md'),
-    'docs/pretrained.md': lambda: format_results('docs/pretrained.md'),
     'docs/cli.md': format_cli,
     'docs/api.md': format_api,
     'docs/options.md': format_reference,

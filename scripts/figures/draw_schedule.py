@@ -1,6 +1,6 @@
 """Plot the Vid4 metrics and the training losses of `studies.py on_video paper` over the iterations.
 
-The lower row corresponds to Figure 6 of the paper. The docs show the result as schedule.png.
+The lower row corresponds to Figure 6 of the paper.
 """
 
 import argparse

@@ -1,14 +1,14 @@
 """Selects the rows and columns of the stored results that the README and the docs show."""
 
+from collections.abc import Sequence
 from pathlib import Path
 from statistics import fmean
 
 from runs import markdown
-from tables import COLUMNS, QUESTIONS, Row, grouped, rating_table, read_csv, score_table
-from tasks import PREVIOUS
+from tables import COLUMNS, Row, grouped, rating_table, read_csv, score_table
+from tasks import BLENDED, PREVIOUS
 
 RESULTS = Path(__file__).with_name('results')
-_BRIEF = ('set', 'method', 'lpips', 'dists', 'dinov2', 'psnr', 'tof')
 _HEADLINE = {
     'IMDN': 'IMDN, a single-image rival',
     'edvr-s-pixel': 'edvr-s-pixel',
@@ -21,20 +21,29 @@ _HEADLINE = {
 }
 
 
-def doc_table(file: str, view: str | None) -> str:
-    """Format CSV files, separated by commas. The view 'brief' omits the older recipe and the artifact metrics."""
-    rows = [row for each in file.split(',') for row in read_csv(RESULTS / each)]
+def doc_table(files: str, view: str | None) -> str:
+    """Format CSV files, separated by commas, in the view 'headline', 'tasks' or 'changes', or else in full."""
+    tables = {each: read_csv(RESULTS / each) for each in files.split(',')}
+    rows = [row for each in tables.values() for row in each]
     if view == 'headline':
         return headline_table(rows)
-    if view == 'votes':
-        return vote_table([_against_baseline(row) for row in rows])
-    if view == 'brief':
-        rows = [row for row in rows if not row.get('rival', row['method']).startswith(PREVIOUS)]
-    if file.endswith('ratings.csv'):
+    if view == 'changes':
+        return change_table(list(tables.values()))
+    if files.endswith('ratings.csv'):
         return rating_table([_against_baseline(row) for row in rows])
-    rows = [row for each in grouped(rows, 'set').values() for row in each]
-    rows = [{key: row.get(key, '') for key in _BRIEF} for row in rows] if view == 'brief' else rows
-    return score_table(rows).replace('± ', '±')  # narrow cells wrap at spaces
+    if view == 'tasks':
+        rows = [row for file, each in tables.items() for row in _first_set(Path(file).parent.name, each)]
+    return score_table([row for each in grouped(rows, 'set').values() for row in each]).replace('± ', '±')
+
+
+def _first_set(task: str, rows: Sequence[Row]) -> list[Row]:
+    """Return the main scores of a task's first test set. The backbone recipe is recommended only for deblurring."""
+    omitted = {PREVIOUS + BLENDED, *([] if task == 'deblurring' else [PREVIOUS])}
+    return [
+        {'set': task.capitalize(), **{key: row[key] for key in ('method', 'lpips', 'dists', 'psnr', 'mosaic')}}
+        for row in rows
+        if row['set'] == rows[0]['set'] and row['method'] not in omitted
+    ]
 
 
 def _against_baseline(answer: Row) -> Row:
@@ -43,21 +52,31 @@ def _against_baseline(answer: Row) -> Row:
     return {**answer, 'method': answer['rival'], 'rival': answer['method']} if is_reversed else answer
 
 
-def vote_table(rows: list[Row]) -> str:
-    """Format the single votes without ties, for a test set with only one clip."""
+def _mean(clips: Sequence[Row], key: str) -> float:
+    return fmean(float(clip[key]) for clip in clips)
+
+
+def change_table(tables: Sequence[Sequence[Row]]) -> str:
+    """Format how each method differs from the first one of its file. A cell lists the test sets in their order."""
     lines = []
-    for (method, rival), answers in grouped(rows, 'method', 'rival').items():
-        decided = [row for row in answers if row['answer'] != 'tie']
-        winners = ([row[row['answer']] for row in decided if row['question'] == each] for each in QUESTIONS)
-        cells = (f'{each.count(method)} of {len(each)}' if each else 'All tied' for each in winners)
-        lines.append([f'{method} against {rival}', *cells])
-    return markdown(['Model-labelled votes', *(better.capitalize() for better, _ in QUESTIONS.values())], lines)
+    for rows in tables:
+        clips, sets = grouped(rows, 'method', 'set'), [name for (name,) in grouped(rows, 'set')]
+        start, *others = (method for (method,) in grouped(rows, 'method'))
+        for method in others:
+            cells = []
+            for key in ('lpips', 'dists', 'psnr', 'tof'):
+                pairs = ((_mean(clips[start, name], key), _mean(clips[method, name], key)) for name in sets)
+                changes = (f'{b - a:+.2f}' if key == 'psnr' else f'{100 * (b / a - 1):+.0f}' for a, b in pairs)
+                cells.append(', '.join(changes))
+            lines.append([method, *cells, ', '.join(f'{_mean(clips[method, name], "mosaic"):.1f}' for name in sets)])
+    return markdown(['Change', 'LPIPS (%) ↓', 'DISTS (%) ↓', 'PSNR (dB) ↑', 'tOF (%) ↓', 'Final mosaic (%) ↓'], lines)
 
 
 def headline_table(rows: list[Row]) -> str:
     """Format the mean scores of the pretrained models and their rivals on Vid4."""
-    clips, keys, lines = grouped(rows, 'set', 'method'), ('lpips', 'dists', 'psnr', 'tof'), []
-    for method, label in _HEADLINE.items():
-        means = (f'{fmean(float(clip[key]) for clip in clips["Vid4", method]):.{COLUMNS[key][1]}f}' for key in keys)
-        lines.append([label, *means])
+    clips, keys = grouped(rows, 'set', 'method'), ('lpips', 'dists', 'psnr', 'tof')
+    lines = [
+        [label, *(f'{_mean(clips["Vid4", method], key):.{COLUMNS[key][1]}f}' for key in keys)]
+        for method, label in _HEADLINE.items()
+    ]
     return markdown(['Model', *(COLUMNS[key][0] for key in keys)], lines)
