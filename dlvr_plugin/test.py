@@ -14,14 +14,7 @@ from dlvr_plugin.options.parse import parse_options, process_group
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """Test a model with an option file. Accepts the same flags as BasicSR's test script.
-
-    Args:
-        argv: The command-line arguments. Defaults to ``sys.argv[1:]``.
-
-    Returns:
-        The exit code.
-    """
+    """Test a model with the flags of BasicSR's test script (default: ``sys.argv[1:]``), and return the exit code."""
     return exit_code_of(lambda: _run(argv))
 
 

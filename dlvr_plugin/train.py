@@ -18,14 +18,7 @@ from dlvr_plugin.training.loop import train
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """Train a model with an option file. Accepts the same flags as BasicSR's training script.
-
-    Args:
-        argv: The command-line arguments. Defaults to ``sys.argv[1:]``.
-
-    Returns:
-        The exit code.
-    """
+    """Train with the flags of BasicSR's training script (default: ``sys.argv[1:]``), and return the exit code."""
     return exit_code_of(lambda: train_pipeline(project_root(), argv))
 
 
@@ -42,9 +35,7 @@ def run(args: argparse.Namespace) -> None:
 def train_pipeline(root_path: str | Path, argv: Sequence[str] | None = None) -> None:
     """Run training from Python code. This replaces BasicSR's ``train_pipeline``.
 
-    Args:
-        root_path: The parent folder of ``experiments`` and ``tb_logger``.
-        argv: The command-line arguments. Defaults to ``sys.argv[1:]``.
+    ``root_path`` is the parent folder of ``experiments`` and ``tb_logger``. ``argv`` defaults to ``sys.argv[1:]``.
 
     Raises:
         UserError: The options, data or weights are invalid.

@@ -34,12 +34,7 @@ _IN_MMAGIC = 'BasicVSR, BasicVSR++, IconVSR, RealBasicVSR or EDVR'
 
 
 class Converted(NamedTuple):
-    """A converted generator checkpoint.
-
-    Attributes:
-        network: The ``network_g`` section that builds the generator.
-        weights: The generator's state dict.
-    """
+    """A converted generator checkpoint: the ``network_g`` section that builds the generator, and its state dict."""
 
     network: Network
     weights: dict[str, Tensor]
@@ -48,9 +43,7 @@ class Converted(NamedTuple):
 def convert(original: Original, path: Path) -> Converted:
     """Read a published checkpoint and convert it to the matching registered architecture.
 
-    Args:
-        original: The implementation that the checkpoint comes from.
-        path: Checkpoint file. For TensorFlow, any file of the checkpoint or their common prefix.
+    For TensorFlow, ``path`` is any file of the checkpoint or their common prefix.
 
     Raises:
         CheckpointError: If the file cannot be read or contains a different network. The message names the first

@@ -164,9 +164,7 @@ def axis_size(weights: Weights, name: str, axis: int, *, default: int) -> int:
 def count_blocks(weights: Weights, pattern: str) -> int:
     """Count the repeated blocks in a state dict, up to the maximum supported number of blocks.
 
-    Args:
-        weights: State dict to search.
-        pattern: Regular expression whose first group captures the block index in a parameter name.
+    The first group of the regular expression ``pattern`` captures the block index in a parameter name.
     """
     count = len({match[1] for name in weights if (match := re.match(pattern, name))})
     return min(count, int(BLOCKS.maximum or count))

@@ -43,12 +43,9 @@ def extract_features(net: 'EDVR', frames: Tensor) -> tuple[Tensor, ...]:
 
 
 def restore_from_features(net: 'EDVR', features: tuple[Tensor, ...], windows: Tensor) -> Tensor:
-    """Return the restored center frames (B, 3, H, W), given precomputed features.
+    """Return the restored center frames (B, 3, H, W) of windows (B, T, 3, h, w), given precomputed features.
 
-    Args:
-        net: The EDVR network.
-        features: Three-level feature pyramid of all frames in the windows, each level (B * T, C, ...).
-        windows: Input frames (B, T, 3, h, w).
+    ``features`` is the three-level pyramid of all frames in the windows, each level (B * T, C, ...).
     """
     batch, num_frame = windows.shape[:2]
     aligned = _align(net, features, num_frame)  # (B * T, C, h, w)

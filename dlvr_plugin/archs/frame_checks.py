@@ -16,7 +16,7 @@ _LAYOUTS = {4: 'frames (B, C, h, w)', 5: 'clips (B, T, C, h, w)'}
 def check_frames(
     network: str, frames: Tensor, *, dims: int, channels: int, smallest: int = 1, num_frame: int | None = None
 ) -> None:
-    """Check that a tensor has a shape that the network supports.
+    """Raise InvalidValueError if a tensor has a shape that the network does not support.
 
     Args:
         network: Network name for the error message.
@@ -25,9 +25,6 @@ def check_frames(
         channels: Expected number of channels C.
         smallest: Minimum height and width.
         num_frame: Expected T for a sliding-window network. None accepts any non-empty clip.
-
-    Raises:
-        InvalidValueError: If the shape is not supported.
     """
     shape = tuple(frames.shape)
     if frames.dim() != dims:
@@ -52,15 +49,9 @@ def check_frames(
 
 
 def check_state(network: str, state: Mapping[str, Tensor], shapes: Mapping[str, Sequence[int]]) -> None:
-    """Check that a recurrent state matches the size of the current frame.
+    """Raise InvalidValueError if a recurrent state does not have the ``shapes`` that the current frame requires.
 
-    Args:
-        network: Network name for the error message.
-        state: State tensors by name.
-        shapes: Expected shapes for the current frame, by name.
-
-    Raises:
-        InvalidValueError: If a shape differs, which means that the state belongs to a different clip.
+    Such a state belongs to a different clip. ``network`` is the name for the error message.
     """
     for name, shape in shapes.items():
         if tuple(state[name].shape) != tuple(shape):
@@ -73,10 +64,7 @@ def check_state(network: str, state: Mapping[str, Tensor], shapes: Mapping[str, 
 def pad_sides(frames: Tensor, multiple: int, mode: str = 'replicate') -> Tensor:
     """Pad frames (B, C, h, w) at the bottom and right so that the height and width are divisible by ``multiple``.
 
-    Args:
-        frames: Frames to pad.
-        multiple: Required divisor of the height and width.
-        mode: Padding mode: 'replicate' repeats the border pixels, 'constant' pads with zeros.
+    The mode 'replicate' repeats the border pixels, and 'constant' pads with zeros.
     """
     below, right = (-side % multiple for side in frames.shape[-2:])
     return F.pad(frames, (0, right, 0, below), mode=mode) if below or right else frames

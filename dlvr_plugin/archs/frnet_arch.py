@@ -138,9 +138,7 @@ class SRNet(nn.Module):
     def forward(self, frame: Tensor, warped: Tensor | None) -> Tensor:
         """Upscale a frame from (B, C, h, w) to (B, C, H, W).
 
-        Args:
-            frame: Current low-quality frame.
-            warped: Previous output, warped to align with the current frame. None is treated as all zeros.
+        ``warped`` is the previous output, aligned with the current frame. None is treated as all zeros.
         """
         if warped is None:
             folded = frame.new_zeros(len(frame), frame.shape[1] * self.upscale**2, *frame.shape[2:])

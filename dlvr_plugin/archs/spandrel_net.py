@@ -22,11 +22,7 @@ _SHARED = [name for name, each in vars(nn.Module()).items() if isinstance(each, 
 def _from_checkpoint(name: str) -> Callable[[Mapping[str, Any]], int]:
     """Create a getter for a network property that depends on the checkpoint, such as the upscaling factor.
 
-    Args:
-        name: Name of the ``NetworkSpec`` attribute to read.
-
-    Returns:
-        A function that takes the ``SpandrelNet`` constructor arguments and reads the property from the checkpoint.
+    The getter takes the ``SpandrelNet`` constructor arguments and returns the ``NetworkSpec`` attribute ``name``.
     """
 
     def find(arguments: Mapping[str, Any]) -> int:
@@ -165,8 +161,6 @@ def _spec_of(found: Any) -> NetworkSpec:
 def _spec_in(path: Path, changed: int) -> NetworkSpec:
     """Load a checkpoint and return its network's input/output specification. The result is cached.
 
-    Args:
-        path: Path to the checkpoint.
-        changed: Modification time of the file. Only used to invalidate the cache when the file changes.
+    ``changed`` is the modification time of the file. It is only used to invalidate the cache.
     """
     return _spec_of(_find(_read(path), path))

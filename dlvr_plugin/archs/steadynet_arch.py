@@ -159,7 +159,7 @@ class SteadyNet(nn.Module):
 
 
 def _clamp_history(detail: Tensor, edges: Tensor) -> Tensor:
-    """Clamp the high-frequency detail propagated from the previous frame to prevent ghosting.
+    """Return the high-frequency detail (B, C, h, w) from the previous frame, clamped to prevent ghosting.
 
     The limit is proportional to the local contrast of the current frame, which suppresses optical flow errors in
     smooth regions.
@@ -167,9 +167,6 @@ def _clamp_history(detail: Tensor, edges: Tensor) -> Tensor:
     Args:
         detail: Detail from the previous frame (B, C, h, w).
         edges: Edge map of the current frame (B, 1 or 2, h, w), in the same color channels as ``detail``.
-
-    Returns:
-        The clamped detail (B, C, h, w).
     """
     limit = _MAX_DETAIL * F.max_pool2d(edges.abs().amax(1, keepdim=True), 3, 1, 1)
     return detail.minimum(limit).maximum(-limit)

@@ -48,11 +48,7 @@ def _cubic_taps(factor: int) -> Tensor:
 
 
 def top_left_bilinear(frames: Tensor, factor: int) -> Tensor:
-    """Upsample frames bilinearly to (B, C, s * h, s * w), mapping input pixel i to output pixel s * i.
-
-    Args:
-        frames: Frames (B, C, h, w).
-        factor: Scale factor s.
+    """Upsample frames (B, C, h, w) bilinearly to (B, C, s * h, s * w), mapping input pixel i to output pixel s * i.
 
     Source: ``resize_bilinear`` of TensorFlow 1 without ``align_corners``.
 

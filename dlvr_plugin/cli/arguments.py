@@ -112,10 +112,7 @@ def check_least(args: argparse.Namespace, least: int, *names: str) -> None:
 def reject_unused(args: argparse.Namespace, names: str, reason: str) -> None:
     """Raise InvalidValueError if the user passed a non-default value for a flag that would be ignored.
 
-    Args:
-        args: Parsed command-line arguments.
-        names: Space-separated names of the arguments to check.
-        reason: Explanation of why the flags would be ignored, used in the error message.
+    ``names`` are space-separated. ``reason`` explains in the error message why the flags would be ignored.
     """
     for name in names.split():
         if getattr(args, name) != args.parser.get_default(name):
@@ -125,10 +122,7 @@ def reject_unused(args: argparse.Namespace, names: str, reason: str) -> None:
 def options_of(args: argparse.Namespace, kind: Callable[..., _Options], **others: Any) -> _Options:
     """Instantiate an options class from the parsed command-line arguments.
 
-    Args:
-        args: Parsed arguments. Each constructor parameter is read from the attribute with the same name.
-        kind: Options class to instantiate.
-        **others: Constructor arguments that take precedence over ``args``.
+    Each constructor parameter is read from the attribute with the same name, unless it is in ``others``.
     """
     names = inspect.signature(kind).parameters.keys() - others.keys()
     return kind(**{name: getattr(args, name) for name in names}, **others)

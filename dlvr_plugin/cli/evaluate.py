@@ -293,10 +293,7 @@ def _load_network(args: argparse.Namespace, protocol: Protocol, device: str, spe
 def _find_missing(
     specs: 'Sequence[MetricSpec]', load: 'Callable[[MetricSpec], MetricNetwork]', policy: MissingPolicy
 ) -> dict[str, str]:
-    """Find the metrics that cannot be computed because pretrained weights or an external program are missing.
-
-    Returns:
-        A dict that maps the name of each unavailable metric to the reason.
+    """Return the reason, by name, for each metric whose pretrained weights or external program are missing.
 
     Raises:
         DataError: If a metric is unavailable and ``policy`` is ``'error'``, or if all metrics are unavailable.

@@ -58,10 +58,7 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 
 def parse(argv: Sequence[str] | None = None) -> argparse.Namespace:
-    """Parse the ``dlvr`` command line.
-
-    Args:
-        argv: Command-line arguments. Defaults to ``sys.argv[1:]``.
+    """Parse the ``dlvr`` command line. ``argv`` defaults to ``sys.argv[1:]``.
 
     Returns:
         The parsed arguments, with two extra attributes. ``module`` is the name of the module that implements the

@@ -182,10 +182,7 @@ class ClipReader:
         return f'{self._videos[clip]} (clip {clip}, frame {index})'
 
     def read_frames(self, clip: str, start: int = 0, stop: int | None = None) -> Iterator[np.ndarray]:
-        """Read the frames of a clip from ``start`` (inclusive) to ``stop`` (exclusive). The default is all frames.
-
-        Yields:
-            Images (h, w, 3), BGR, uint8.
+        """Yield the images (h, w, 3), BGR, uint8, of a clip from ``start`` (inclusive) to ``stop`` (exclusive).
 
         Raises:
             DataError: A frame is corrupt, has 16 bits per channel or transparent pixels, or has changed since

@@ -218,13 +218,8 @@ class ClipStore:
     ) -> np.ndarray:
         """Decode a frame from the bytes returned by ``read_bytes``. See ``read`` for the return value and exceptions.
 
-        Args:
-            content: The encoded frame.
-            clip: The clip that contains the frame.
-            index: The index of the frame in the clip.
-            flag: The color mode. See ``decode_image`` for the choices.
-            strict: Raise DataError if the conversion to 8-bit RGB is lossy. Ignored if ``on_loss`` is given.
-            on_loss: A callback that receives the reason if the conversion to 8-bit RGB is lossy.
+        ``flag`` is the color mode of ``decode_image``. If the conversion to 8-bit RGB is lossy, ``on_loss`` receives
+        the reason. Without ``on_loss``, ``strict`` raises DataError instead.
         """
 
         def reject(loss: str) -> None:
@@ -443,12 +438,9 @@ def check_gaps(store: ClipStore, clip: Clip, *, strict: bool = False) -> None:
 
 
 def check_pair(gt_store: ClipStore, lq_store: ClipStore, name: str) -> None:
-    """Check that a clip has the same frame names in the ground-truth and low-quality datasets.
+    """Raise DataError unless a clip has the same frame names in the ground-truth and low-quality datasets.
 
     The low-quality names can have a common suffix, such as ``00000000x4.png``.
-
-    Raises:
-        DataError: The clip or one of its frames is missing from either dataset.
     """
     for store in (gt_store, lq_store):
         if name not in store.clips:

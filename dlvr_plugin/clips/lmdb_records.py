@@ -53,11 +53,8 @@ def _identity_of(root: str | Path) -> _Identity:
 def open_environment(root: str | Path, **options: Any) -> lmdb.Environment:
     """Return the read-only environment that all readers of a dataset share, also in forked workers.
 
-    The lmdb library opens a dataset only once per process. The environment closes with its last reference.
-
-    Args:
-        root: The folder of the dataset.
-        **options: Arguments of ``lmdb.open``. They apply only if the dataset is not open yet.
+    The lmdb library opens a dataset only once per process. The environment closes with its last reference. ``options``
+    are the arguments of ``lmdb.open``. They apply only if the dataset is not open yet.
 
     Raises:
         lmdb.Error: If the dataset cannot be opened.

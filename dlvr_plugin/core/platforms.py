@@ -249,9 +249,7 @@ def peak_memory() -> float | None:
 def measure_added_memory(action: Callable[[], object], in_use: Callable[[], int] | None = None) -> int:
     """Run a function and return its peak memory usage in bytes, relative to the usage before the call.
 
-    Args:
-        action: The function to run.
-        in_use: A function that returns the current memory usage in bytes. Defaults to this process's resident memory.
+    ``in_use`` returns the current usage in bytes, and defaults to this process's resident memory.
     """
     import psutil
 

@@ -20,8 +20,7 @@ from dlvr_plugin.core.workers import STOP_SIGNALS, protect_resource_tracker
 class StopRequest:
     """A context manager that defers stop signals so that the caller can exit cleanly. A second Ctrl-C exits at once.
 
-    Args:
-        what_follows: A description of the work to finish before exiting. It is logged when a signal is received.
+    ``what_follows`` describes the work to finish before exiting. It is logged when a signal is received.
     """
 
     def __init__(self, what_follows: str = 'finishing this iteration and saving a checkpoint') -> None:

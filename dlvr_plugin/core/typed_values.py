@@ -70,14 +70,11 @@ def list_of(entry: Any) -> Any:
 
 
 def check_type(value: Any, annotation: Any, *, is_converted: bool = True) -> Any:
-    """Validate a value against an annotation and return the value.
+    """Return a value if it matches an annotation, and raise MismatchError otherwise.
 
     If ``is_converted`` is True, a float such as 5e3 is converted where an integer is expected. Supported annotations
     are plain types, ``Literal``, unions, sequences, mappings, ``annotated_types`` constraints and dataclasses (for
     option sections). Any other annotation accepts every value.
-
-    Raises:
-        MismatchError: The value does not match the annotation.
     """
     from pydantic import ValidationError  # slow to import, and not needed for --help
 

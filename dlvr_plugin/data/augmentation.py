@@ -97,14 +97,9 @@ def permute_channels(lq: Tensor, gt: Tensor) -> Frames:
 
 
 def draw_walk(num_steps: int, first: int, *, largest_step: int, last: int, unit: int = 1) -> list[int]:
-    """Sample a bounded 1D random walk and return its ``num_steps + 1`` positions.
+    """Sample a 1D random walk that starts at ``first``, and return its ``num_steps + 1`` positions.
 
-    Args:
-        num_steps: Number of steps to take.
-        first: Starting position.
-        largest_step: Maximum step size. Steps are sampled uniformly from [-largest_step, largest_step].
-        last: Upper bound. Positions are clamped to [0, last].
-        unit: Grid spacing. All positions are multiples of this value.
+    Steps are uniform in [-largest_step, largest_step]. Positions are multiples of ``unit``, clamped to [0, last].
     """
     reach, last = largest_step // unit, last // unit
     places = [first // unit]

@@ -20,11 +20,7 @@ Corner = tuple[int, int]  # top-left pixel of a crop
 
 
 def check_scale(where: str, lq: np.ndarray, gt: np.ndarray, scale: int) -> None:
-    """Check that a ground-truth image is ``scale`` times the size of its low-quality image.
-
-    Raises:
-        DataError: The sizes do not match the scale.
-    """
+    """Raise DataError unless a ground-truth image is ``scale`` times the size of its low-quality image."""
     lq_size, gt_size = lq.shape[:2], gt.shape[:2]
     if tuple(side // scale for side in gt_size) != lq_size:
         raise DataError(

@@ -11,11 +11,7 @@ _MAX_MESSAGE_LENGTH = 300
 
 
 def read_sample(dataset: Any, index: int) -> Any:
-    """Return ``dataset[index]``, converting unexpected exceptions into a DataError.
-
-    Raises:
-        DataError: The sample cannot be read or cropped. The message names its files, if the dataset lists them.
-    """
+    """Return ``dataset[index]``. Unexpected exceptions become a DataError that names the sample's files, if listed."""
     try:
         return dataset[index]
     except UserError:

@@ -20,12 +20,9 @@ _BLOCK = 2**17  # frames sampled per block; all resamples of a long clip would n
 def mean_over_clips(values: Sequence[Sequence[float]], average: Average) -> float:
     """Average per-frame metric values over a set of clips.
 
-    Infinite values, such as the PSNR of identical frames, are ignored unless all values are infinite. NaN
-    values and clips without values are ignored, and the mean is NaN if no value remains.
-
-    Args:
-        values: One sequence of per-frame values for each clip.
-        average: 'clip' weights all clips equally, and 'frame' weights all frames equally.
+    Infinite values, such as the PSNR of identical frames, are ignored unless all values are infinite. NaN values and
+    clips without values are ignored, and the mean is NaN if no value remains. ``values`` has one sequence per clip.
+    ``average`` selects whether all clips or all frames have equal weight.
     """
     if average == 'frame':
         return _mean(np.concatenate([np.asarray(clip) for clip in values]))

@@ -18,9 +18,6 @@ class EvaluatedClips:
     """Reader for previously evaluated clips: a model's outputs, the ground truth or the low-quality inputs.
 
     Use ``open_all`` to create all readers for an evaluation. ``root`` replaces the recorded path of moved frames.
-
-    Raises:
-        DataError: If the frames can no longer be read.
     """
 
     def __init__(self, evaluation: Evaluation, name: str, root: Path | None = None) -> None:
@@ -38,11 +35,7 @@ class EvaluatedClips:
             ) from error
 
     def check(self, clip: str) -> None:
-        """Verify that a clip has not been modified since its metrics were computed.
-
-        Raises:
-            DataError: If the clip is missing or has changed.
-        """
+        """Raise DataError if a clip is missing or has been modified since its metrics were computed."""
         frames = self._evaluation['clips'][clip]['frames']
         num_found = self.clips.num_frames(clip) if clip in self.clips.names else 0
         if num_found != len(frames):
@@ -104,11 +97,7 @@ class EvaluatedClips:
 
 
 def open_all(evaluation: Evaluation) -> list[EvaluatedClips]:
-    """Return a reader for each model's outputs, followed by readers for the inputs and ground truth, if available.
-
-    Raises:
-        DataError: If any frames can no longer be read.
-    """
+    """Return a reader for each model's outputs, followed by readers for the inputs and ground truth, if available."""
     return [EvaluatedClips(evaluation, name) for name in _names_in(evaluation)]
 
 
@@ -129,11 +118,7 @@ def check_remaining(evaluation: Evaluation, clips: Collection[str], roots: Mappi
 
 
 def choose_clips(evaluation: Evaluation, wanted: Sequence[str] | None) -> list[str]:
-    """Return the names in ``wanted`` in evaluation order, or all clip names if ``wanted`` is None.
-
-    Raises:
-        InvalidValueError: If a requested clip is not in the evaluation.
-    """
+    """Return the clips in ``wanted``, or all if None, in evaluation order. Raise InvalidValueError for unknown ones."""
     clips = list(evaluation['clips'])
     if unknown := [clip for clip in wanted or [] if clip not in clips]:
         raise InvalidValueError(

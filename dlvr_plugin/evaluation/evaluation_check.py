@@ -11,16 +11,9 @@ if TYPE_CHECKING:
 
 
 def read_content(content: Any, kind: Any, *, is_strict: bool = True) -> Any:
-    """Validate JSON data against a type and return the parsed value.
+    """Return decoded JSON data parsed as the type ``kind``, or raise DataError if it does not match.
 
-    Args:
-        content: Decoded JSON data.
-        kind: Expected type.
-        is_strict: Whether to disable type coercion, such as from strings to numbers. Types that are declared as strict
-            are never coerced.
-
-    Raises:
-        DataError: If the content does not match the type.
+    ``is_strict`` disables coercion, such as from strings to numbers. Types declared as strict are never coerced.
 
     >>> read_content({'a': [1, 'x']}, dict[str, list[int]])
     Traceback (most recent call last):

@@ -45,14 +45,7 @@ else:  # a mean without any value is null in the file, and NaN after reading
 
 
 class MetricEntry(TypedDict):
-    """Metadata for displaying a metric.
-
-    Attributes:
-        label: Name shown in tables.
-        direction: Whether higher or lower values are better.
-        decimals: Number of decimal places.
-        unit: Unit of the values, or an empty string if the metric is unitless.
-    """
+    """Metadata for displaying a metric in tables. ``unit`` is an empty string if the metric is unitless."""
 
     label: str
     direction: Direction
@@ -159,11 +152,7 @@ def input_label(scale: int) -> str:
 
 
 def check_method_names(names: Iterable[str]) -> None:
-    """Check that no method uses a name that is reserved for the low-quality input.
-
-    Raises:
-        InvalidValueError: If a name is reserved.
-    """
+    """Raise InvalidValueError if a method uses a name that is reserved for the low-quality input."""
     for name in names:
         if name in (INPUT, ENLARGED_INPUT):
             raise InvalidValueError(f'The name {name} is reserved for the low-quality input. Choose a different name.')
@@ -232,11 +221,7 @@ def read_evaluation(folder: str | Path) -> Evaluation:
 
 
 def check_evaluation(content: Any) -> None:
-    """Check that parsed JSON content is a valid evaluation.
-
-    Raises:
-        DataError: If a value is invalid. The error message includes the key path of the value.
-    """
+    """Raise DataError, with the key path of the invalid value, if parsed JSON content is not a valid evaluation."""
     read_content(content, Evaluation)
     read_content({'protocol.mod_crop': content['protocol'].get('mod_crop', 1)}, dict[str, Count])
     for name, source in content.get('sources', {}).items():

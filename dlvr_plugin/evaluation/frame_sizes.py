@@ -84,11 +84,7 @@ def check_sizes(
 
 
 def _find_scale(lq: ClipReader, small: Mapping[str, Size], sizes: Mapping[str, Size]) -> int:
-    """Return the integer scale factor between the input and the results.
-
-    Raises:
-        DataError: If the factor is not an integer or differs between clips.
-    """
+    """Return the scale factor from the input to the results. Raise DataError unless it is one integer for all clips."""
     scales: dict[str, int] = {}
     for clip, size in sizes.items():
         scale = scale_between(small[clip], size)

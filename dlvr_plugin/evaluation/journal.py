@@ -18,10 +18,8 @@ from dlvr_plugin.metrics import MetricSpec
 class Journal:
     """A key-value cache of metric values, stored in an append-only JSON Lines file.
 
-    One line is appended each time a chunk of frames has been evaluated.
-
-    Args:
-        path: Path of the file, or None to keep the values only in memory.
+    One line is appended each time a chunk of frames has been evaluated. If ``path`` is None, the values are kept only
+    in memory.
     """
 
     def __init__(self, path: Path | None) -> None:
@@ -38,11 +36,7 @@ class Journal:
         return self._values.get(key)
 
     def add(self, values: Mapping[str, list[float | None]]) -> None:
-        """Add metric values to the cache and append them to the cache file.
-
-        Raises:
-            OSError: If the file cannot be written.
-        """
+        """Add metric values to the cache and append them to the cache file."""
         self._values.update(values)
         if self.path:
             try:
@@ -57,14 +51,7 @@ def _are_values(found: Any) -> bool:
 
 
 def value_key(method: str, metric: str, frames: range, *inputs: Any) -> str:
-    """Build the cache key for a metric computed on a range of frames.
-
-    Args:
-        method: Name of the restoration method.
-        metric: Name of the metric.
-        frames: Frame indices.
-        *inputs: Any other data that the metric values depend on.
-    """
+    """Build the cache key for a metric on a range of frames. ``inputs`` is any other data that the values depend on."""
     return f'{method} {metric} {digest_of([frames.start, frames.stop, *inputs])}'
 
 

@@ -50,11 +50,8 @@ def measurements_of(
 ) -> dict[str, Measurement]:
     """Configure metrics for an evaluation protocol, and return a ``Measurement`` for each metric name.
 
-    Args:
-        metrics: Metric names.
-        protocol: Evaluation protocol that provides the metric settings.
-        networks: Pretrained networks used by the metrics, keyed by ``WeightsSpec`` name. Each stays on its own device.
-        device: Device for the other metrics that support GPUs.
+    ``networks`` is keyed by ``WeightsSpec`` name, and each network stays on its own device. ``device`` is for the other
+    metrics that support GPUs.
     """
     found = {}
     for name in metrics:

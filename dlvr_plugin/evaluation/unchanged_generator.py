@@ -47,13 +47,8 @@ def measure_once(
 ) -> tuple[Values, ClipPictures]:
     """Return the result of ``measure``, or the previous result for the same inputs. All processes must call this.
 
-    Args:
-        model: A BasicSR model.
-        dataset: The validation set.
-        iteration: The current iteration, or the run name in a test.
-        save_img: Whether ``measure`` saves the frames. If it is not called, the previous frames are copied.
-        measure: Restores and evaluates the dataset.
-        path_of: Returns the file for a clip and a frame name at this iteration.
+    ``iteration`` is the run name in a test. With ``save_img``, ``measure`` saves the frames, and the previous frames
+    are copied if it is not called. ``path_of`` returns the file for a clip and a frame name at this iteration.
     """
     train, records = model.opt.get('train') or {}, vars(model).setdefault(_RECORDS, {})
     may_repeat = isinstance(iteration, int) and model.opt['is_train']

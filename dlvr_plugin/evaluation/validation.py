@@ -60,15 +60,8 @@ def validate(
     """Run validation on a dataset, log the metrics and save the best checkpoint.
 
     Metrics are computed in the same way as in ``dlvr evaluate``. The ``val`` config section accepts BasicSR's options
-    and the fields of ``ValidationOptions``.
-
-    Args:
-        model: BasicSR model to validate.
-        dataloader: Data loader for the validation dataset.
-        current_iter: Current training iteration, or the run name during testing.
-        tb_logger: TensorBoard logger, or None.
-        save_img: Whether to save the restored frames.
-        stop_request: Stop flag that is polled after each frame, or after each clip for whole-clip models.
+    and the fields of ``ValidationOptions``. During testing, ``current_iter`` is the run name. ``stop_request`` is
+    polled after each frame, or after each clip for whole-clip models.
 
     Raises:
         DataError: If a frame cannot be read or a metric cannot be computed. The message names the frame or metric.

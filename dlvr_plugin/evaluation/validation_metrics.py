@@ -97,12 +97,9 @@ def describe_protocol(options: ValidationOptions, measurements: Iterable[Measure
 
 
 def check_clip_lengths(lengths: Mapping[str, int], set_name: str, options: Mapping[str, Any]) -> None:
-    """Check that every clip has enough frames left to evaluate after ``val.skip_frames`` is applied.
+    """Raise DataError if a clip has too few frames left to evaluate after ``val.skip_frames`` is applied.
 
     Single images, which have an empty clip name, are ignored.
-
-    Raises:
-        DataError: If a clip is too short.
     """
     skipped = ValidationOptions.from_section(options).skip_frames
     specs = [find_spec(metric) for metric in (options.get('metrics') or {}).values()]

@@ -43,11 +43,7 @@ _OTHER_KINDS = {
 
 
 def check_kind(path: Path) -> None:
-    """Check that the file extension does not indicate a non-PyTorch model format.
-
-    Raises:
-        CheckpointError: The file is an ONNX, ncnn, TensorRT, TensorFlow or Keras model.
-    """
+    """Raise CheckpointError if the file extension indicates an ONNX, ncnn, TensorRT, TensorFlow or Keras model."""
     reject_onnx(path)
     if path.suffix.lower() in _OTHER_KINDS and not (path.is_file() and has_safetensors_header(path)):
         raise CheckpointError(

@@ -209,10 +209,7 @@ def _muted_stdout() -> Iterator[None]:
 
 
 def find_layouts(step: OnnxStep, sizes: Sequence[Size]) -> dict[str, StateLayout]:
-    """Infer how the shape of each hidden state tensor scales with the input size.
-
-    Returns:
-        A mapping from ONNX input names to ``StateLayout``.
+    """Infer how the shape of each hidden state tensor scales with the input size, keyed by ONNX input name.
 
     Raises:
         CheckpointError: The size of a hidden state tensor is not proportional to the input size.
@@ -256,11 +253,7 @@ def metadata_of(step: OnnxStep, loaded: LoadedGenerator, layouts: dict[str, Stat
 
 
 def import_onnx() -> tuple[ModuleType, ModuleType]:
-    """Import and return the onnx and onnxruntime modules.
-
-    Raises:
-        CheckpointError: One of the packages is not installed.
-    """
+    """Import and return the onnx and onnxruntime modules. Raise CheckpointError if one is not installed."""
     try:
         import onnx
         import onnxruntime
@@ -272,11 +265,7 @@ def import_onnx() -> tuple[ModuleType, ModuleType]:
 
 
 def with_metadata(graph: bytes, facts: dict[str, str]) -> bytes:
-    """Check the operators of a serialized ONNX graph, and return the graph with metadata added.
-
-    Raises:
-        CheckpointError: The graph uses nonstandard operators.
-    """
+    """Return a serialized ONNX graph with metadata added. Raise CheckpointError if it uses nonstandard operators."""
     onnx, _ = import_onnx()
     model = onnx.load_model_from_string(graph)
     foreign = sorted({f'{node.domain}::{node.op_type}' for node in model.graph.node if node.domain not in _OWN_DOMAINS})

@@ -35,11 +35,8 @@ class OnnxNetwork(nn.Module):
     """Runs a single-image, sliding-window or recurrent ONNX graph on RGB frames in [0, 1].
 
     The graph's input is (1, T * 3, h, w), (1, T, 3, h, w) or (1, 3, T, h, w), with an odd T. Further inputs are only
-    supported as the hidden state of a graph from ``dlvr export --onnx``.
-
-    Args:
-        path: The ONNX file.
-        device: The device that runs the graph (see ``OnnxSession``). ``Module.to`` does not change it.
+    supported as the hidden state of a graph from ``dlvr export --onnx``. ``device`` runs the graph (see
+    ``OnnxSession``), and ``Module.to`` does not change it.
 
     Attributes:
         session: The loaded graph.

@@ -30,10 +30,7 @@ def _core() -> Any:
 
 
 class OpenVinoNetwork:
-    """Runs a generator with OpenVINO, one frame per call.
-
-    Args:
-        generator: A single-image network, or a recurrent network with a step method.
+    """Runs a single-image network, or a recurrent network with a step method, with OpenVINO, one frame per call.
 
     Raises:
         UserError: The network cannot be exported, or the OpenVINO output differs from PyTorch.
@@ -82,11 +79,7 @@ class OpenVinoNetwork:
 
 
 def make(generator: LoadedGenerator) -> OpenVinoNetwork:
-    """Compile a generator with OpenVINO.
-
-    Raises:
-        UserError: OpenVINO is not installed or cannot run the network.
-    """
+    """Compile a generator with OpenVINO. Raise UserError if OpenVINO is not installed or cannot run the network."""
     if not is_installed():
         raise UserError('--engine openvino requires the packages openvino and onnx. Run pip install openvino onnx.')
     try:

@@ -12,15 +12,11 @@ from dlvr_plugin.core.errors import DataError
 
 
 def fit_frames(frames: Tensor, spec: NetworkSpec, *, where: str) -> Tensor:
-    """Reshape and pad frames to match the input shape that a network expects.
+    """Reshape and pad frames (B, C, h, w) or (B, T, C, h, w) to match the input shape that a network expects.
 
     For single-image networks, only the center frame of a temporal window is kept. Unsupported heights and widths are
-    reflection-padded at the bottom and right, leaving the original pixels unchanged.
-
-    Args:
-        frames: A tensor of shape (B, C, h, w) or (B, T, C, h, w).
-        spec: The network's input requirements.
-        where: The name of the input, used as a prefix in error messages.
+    reflection-padded at the bottom and right, leaving the original pixels unchanged. ``where`` names the input in error
+    messages.
 
     Raises:
         DataError: The clip is too short for the network, or the window has the wrong length.

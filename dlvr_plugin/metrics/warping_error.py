@@ -171,10 +171,7 @@ def _measure(restored: Frame, truth: Frame | None, context: MetricContext) -> fl
 def measure_along(restored: Frame, followed: Frame, how: MetricContext) -> float:
     """Compute the warping error between a restored frame and the previous restored frame.
 
-    Args:
-        restored: Restored frame.
-        followed: Frame used to estimate the optical flow: either the ground-truth frame or ``restored`` itself.
-        how: Metric settings and optional flow network.
+    The optical flow is estimated from ``followed``, which is the ground-truth frame or ``restored`` itself.
     """
     settings = how.settings
     assert restored.previous is not None

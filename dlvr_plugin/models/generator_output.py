@@ -92,11 +92,7 @@ def explain(net: nn.Module, *, lq: Tensor, gt: Tensor, num_frame: int, generator
 
 
 def _try(net: nn.Module, lq: Tensor) -> tuple[Any, str]:
-    """Run a forward pass and catch any exception.
-
-    Returns:
-        ``(output, '')`` on success, or ``(None, message)`` with a truncated error message on failure.
-    """
+    """Run a forward pass, and return ``(output, '')``, or ``(None, message)`` with the truncated error message."""
     try:
         return net(lq), ''
     except Exception as error:  # any exception means that the network does not accept this input

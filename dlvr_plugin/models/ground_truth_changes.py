@@ -34,12 +34,9 @@ class Change(NamedTuple):
     crop: tuple[int, int, int, int] | None = None
 
     def apply(self, clip: Tensor, *, in_time: bool, scale: int = 1) -> Tensor:
-        """Apply the transform to a clip.
+        """Apply the transform to a clip (B, T, C, H, W). Frames are selected only if ``in_time`` is True.
 
-        Args:
-            clip: Frames (B, T, C, H, W).
-            in_time: Whether to also apply the frame selection.
-            scale: Factor to divide the crop coordinates by, for low-resolution clips.
+        For low-resolution clips, the crop coordinates are divided by ``scale``.
         """
         if in_time and self.frames is not None:
             clip = clip[:, list(self.frames)]
@@ -154,10 +151,7 @@ def _changed(window: Window, change: Change) -> tuple[Tensor, list[Tensor]]:
 
 
 def _find_change(window: Window, frames: Tensor, lq: Tensor) -> Change | None:
-    """Find the transform that maps the dataset's ground truth to the augmented ``frames``.
-
-    Returns:
-        The matching transform, or None if no transform matches.
+    """Return the transform that maps the dataset's ground truth to the augmented ``frames``, or None.
 
     Raises:
         _UnfollowedError: If several transforms match but produce different windows.

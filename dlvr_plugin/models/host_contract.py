@@ -49,11 +49,7 @@ def bind_step(
 ) -> tuple[int, Callable[[int], Any]]:
     """Find the iteration among the arguments of ``optimize_parameters``, to which forks add a scaler or a logger.
 
-    Args:
-        step: The host model's ``optimize_parameters``.
-        host: Class name of the host model.
-        args: The positional arguments that the training script passed.
-        kwargs: The keyword arguments that the training script passed.
+    ``step`` is that method of the class named ``host``. ``args`` and ``kwargs`` come from the training script.
 
     Returns:
         The iteration, and a function that runs the step with another iteration in its place.
@@ -87,15 +83,7 @@ def bind_step(
 
 
 class PerceptualCalls:
-    """Checks that the wrapped BasicSR model calls its perceptual loss during training.
-
-    Args:
-        host: Class name of the host model.
-        generator_type: Type of the generator.
-
-    Attributes:
-        seen: Whether the perceptual loss has been called.
-    """
+    """Checks that the wrapped BasicSR model, whose class name is ``host``, calls its perceptual loss in training."""
 
     def __init__(self, host: str, generator_type: GeneratorType) -> None:
         self.host, self.generator_type, self.seen = host, generator_type, False
@@ -107,11 +95,8 @@ class PerceptualCalls:
 
         A call is expected every ``net_d_iters`` iterations, starting at ``first_perceptual_iter`` or after
         ``net_d_init_iters``, whichever is later. Runs that resume after the first ``PATIENCE`` expected calls are not
-        checked, because a model may disable the loss later in training.
-
-        Args:
-            model: The host model.
-            current_iter: The iteration, where 1 is the first iteration that trains the generator.
+        checked, because a model may disable the loss later in training. ``current_iter`` is 1 in the first iteration
+        that trains the generator.
 
         Raises:
             InvalidValueError: If the first ``PATIENCE`` expected calls were all missed.

@@ -99,10 +99,7 @@ class HostWithLossNetwork(DelayedSchedules):
     def feed_data(self, data: dict[str, Any], *args: Any, **kwargs: Any) -> None:
         """Pass the generator's input to the host model, and store the ground-truth window for T.
 
-        Args:
-            data: A batch with ``lq`` (B, C, h, w) or (B, T, C, h, w), and ``gt`` (B, C, H, W) or (B, T, C, H, W).
-            *args: Further arguments of the host model's method.
-            **kwargs: The same arguments by name.
+        ``data`` contains ``lq`` (B, C, h, w) or (B, T, C, h, w), and ``gt`` (B, C, H, W) or (B, T, C, H, W).
 
         Raises:
             InvalidValueError: If a training batch is missing ``lq`` or ``gt``, or has too few frames for T's window.

@@ -112,12 +112,9 @@ class LossNetworkOptions:
 
 
 def check_norm(norm: str | None, *, on_gpu: bool, where: str = 'network_t') -> None:
-    """Check that synchronized batch norm is not used on a CPU.
+    """Raise InvalidValueError if synchronized batch norm ('sync') is used on a CPU.
 
     Error messages are prefixed with the option path given in ``where``.
-
-    Raises:
-        InvalidValueError: If ``norm`` is 'sync' and the model runs on a CPU.
     """
     if norm == 'sync' and not on_gpu:
         raise InvalidValueError(f'{where}.norm: sync requires a GPU. On a CPU, use batch or frozen.')

@@ -124,9 +124,7 @@ def _with_keys_of_fork(model: Any, known: ModelOptions) -> ModelOptions:
 def declared_of(model: Any, base: type[Any] | None = None) -> tuple[tuple[str, ...], dict[str, Option] | None]:
     """Collect the networks and training options that a model class declares.
 
-    Args:
-        model: Model class to inspect, including its base classes.
-        base: If given, training options declared by this class and its ancestors are excluded.
+    If ``base`` is given, the training options that it and its ancestors declare are excluded.
 
     Returns:
         A tuple of the network suffixes (such as 'g' for ``network_g``) and the ``train`` options. The second element

@@ -43,10 +43,7 @@ def section_of(
 ) -> Section:
     """Build an option schema from the signature and docstring of a class or function.
 
-    Args:
-        function: Class, function or dataclass whose parameters define the options.
-        skip: Names of the parameters to exclude from the schema.
-        types_of: Mapping from parameter names to annotations or ``Option`` objects that override the declared types.
+    The parameters in ``skip`` are excluded. ``types_of`` overrides declared types with annotations or ``Option``s.
     """
     annotations, docs = _annotations(function), _docs(function)
     fields = dataclasses.fields(function) if dataclasses.is_dataclass(function) else ()

@@ -33,11 +33,8 @@ class Refuses(Protocol):
 def naming_sections(given: Refuses, *key: str) -> Iterator[None]:
     """Context manager that adds the relevant option file location to errors raised during setup or the first step.
 
-    I/O errors, internal plugin errors and errors that already include a location are re-raised unchanged.
-
-    Args:
-        given: The user's parsed options.
-        *key: Key path of the section to report. If omitted, the section is inferred from the traceback.
+    I/O errors, internal plugin errors and errors that already include a location are re-raised unchanged. ``key`` is
+    the key path of the section to report. If omitted, the section is inferred from the traceback.
     """
     try:
         yield
@@ -60,12 +57,9 @@ def naming_sections(given: Refuses, *key: str) -> Iterator[None]:
 
 
 def _find_section(error: Exception, options: Mapping[str, Any]) -> tuple[tuple[str, ...], type | None]:
-    """Infer which section of the option file caused an exception.
+    """Return the key path and the class of the option section that caused an exception, or ``((), None)``.
 
     Walks the traceback from the outermost frame until it finds a method whose class name matches a section's ``type``.
-
-    Returns:
-        A tuple of the section's key path and the matching class, or ``((), None)`` if there is no match.
     """
     sections: dict[tuple[str, ...], Any] = {
         (name,): section for name, section in options.items() if name.startswith('network_')

@@ -118,11 +118,7 @@ def find_warnings(document: Document, *, is_train: bool) -> list[str]:
 
 
 def check_options(document: Document, *, is_train: bool, num_gpu: int | None = None) -> dict[str, Any]:
-    """Validate a parsed option file and return the options cast to their declared types.
-
-    Raises:
-        OptionsError: The options are invalid. The message lists all validation errors.
-    """
+    """Return the options of a parsed file cast to their declared types, or raise OptionsError with all problems."""
     checked, problems = find_problems(document.value, is_train=is_train, num_gpu=num_gpu)
     refuse(document, problems)
     return checked

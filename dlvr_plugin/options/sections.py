@@ -191,11 +191,9 @@ class Variants:
         return None if name is None else self.sections[name].with_options({self.key: replace(self.selector, type=Any)})
 
     def find_in(self, value: Mapping[Any, Any], name: Any) -> Option | None:
-        """Return the definition of an option, or None if the option is unknown.
+        """Return the definition of the option ``name``, or None if the option is unknown.
 
-        Args:
-            value: A section from an option file. Its ``type`` (or other selector key) determines the valid options.
-            name: The key to look up.
+        The ``type`` (or other selector key) of the section ``value`` determines the valid options.
         """
         found = self._chosen(value) or Section({self.key: self.selector})
         return found.find_in(value, name)

@@ -22,9 +22,7 @@ _CUBLAS_DETERMINISTIC = (':4096:8', ':16:8')
 def chosen_algorithms(*, deterministic: bool) -> Iterator[None]:
     """Context manager that enables either deterministic algorithms or cuDNN benchmark mode.
 
-    Args:
-        deterministic: Whether to allow only deterministic algorithms. PyTorch then raises a ``RuntimeError`` for any
-            operator without a deterministic implementation.
+    With ``deterministic``, PyTorch raises a ``RuntimeError`` for any operator without such an implementation.
     """
     cudnn = torch.backends.cudnn
     before = cudnn.benchmark, cudnn.deterministic
@@ -42,11 +40,7 @@ def chosen_algorithms(*, deterministic: bool) -> Iterator[None]:
 
 
 class OperatorWatch:
-    """Tracks which network is running, so that nondeterministic operator errors can name the network.
-
-    Args:
-        model: A BasicSR model with ``net_g``.
-    """
+    """Tracks which network is running, so that nondeterministic operator errors can name the network."""
 
     def __init__(self, model: Any) -> None:
         self._part, self._is_on_gpu = '', model.device.type == 'cuda'

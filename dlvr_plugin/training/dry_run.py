@@ -26,10 +26,7 @@ from dlvr_plugin.training.setup import Training, prepare
 def try_run(document: Document, root: Path, *, is_train: bool | None = None) -> None:
     """Perform a dry run: build and check a training or test run in the current process without writing any files.
 
-    Args:
-        document: The parsed option file.
-        root: Folder that contains ``experiments`` and ``results``.
-        is_train: Whether this is a training run. If None, it is inferred from the options.
+    ``root`` contains ``experiments`` and ``results``. If ``is_train`` is None, it is inferred from the options.
 
     Raises:
         UserError: If the run cannot start. The message includes the location in the option file.

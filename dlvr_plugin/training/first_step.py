@@ -28,12 +28,7 @@ def take_first_step(model: BaseModel, batch: Mapping[str, Any], updates: Guarded
     """Run one training step on a batch, undo it, and return its duration in seconds.
 
     Divergence errors are ignored, because the training loop handles them. Other errors from the step are propagated.
-
-    Args:
-        model: A BasicSR model.
-        batch: A batch from the training dataset.
-        updates: The wrapper around the model's optimizers.
-        last_iter: The last iteration of the run.
+    ``last_iter`` is the last iteration of the run.
     """
     with _state_restored(model, updates.scalers.values()), muted():
         # A custom step may save, for example its best weights. Restoring the attributes also removes these two.

@@ -35,11 +35,7 @@ _MAX_SAMPLES = 10**8  # per epoch; the permutation takes 8 bytes per sample
 
 
 def check_epoch(num_samples: int) -> None:
-    """Check that the shuffled indices of one epoch, including repeated samples, fit in memory.
-
-    Raises:
-        InvalidValueError: If the epoch has too many samples.
-    """
+    """Raise InvalidValueError if the shuffled indices of one epoch, including repeats, do not fit in memory."""
     if num_samples > _MAX_SAMPLES:
         raise InvalidValueError(
             f'datasets.train.dataset_enlarge_ratio is too large: {num_samples} samples per epoch exceeds the limit of '
@@ -138,10 +134,7 @@ def random_numbers_of(order: DataOrder, current_iter: int, index: int) -> Abstra
 class ResumableSampler(Sampler[Place]):
     """A sampler that yields the samples for a range of iterations, spanning as many epochs as needed.
 
-    Args:
-        order: The sample order.
-        start_iter: Number of completed iterations.
-        total_iter: The last iteration.
+    The range starts after ``start_iter`` completed iterations and ends with iteration ``total_iter``.
     """
 
     def __init__(self, order: DataOrder, start_iter: int, total_iter: int) -> None:
@@ -163,13 +156,9 @@ class ResumableSampler(Sampler[Place]):
 
 
 class SeededDataset(Dataset):
-    """A dataset wrapper that seeds each sample's augmentation from the run's seed, the epoch and the sample index.
+    """A dataset wrapper that seeds the global random generators from the run's seed, the epoch and the sample index.
 
     The Python, NumPy and PyTorch CPU random states are restored after each sample. The GPU random state is not touched.
-
-    Args:
-        dataset: A dataset that uses the global Python, NumPy or PyTorch random generator.
-        order: The sample order.
     """
 
     def __init__(self, dataset: Dataset, order: DataOrder) -> None:
@@ -203,16 +192,7 @@ def build_train_loader(
 ) -> tuple[DataLoader, DataOrder]:
     """Build the training data loader and log the dataset statistics.
 
-    Args:
-        opt: The parsed and validated options.
-        accum_iter: Number of gradient accumulation steps per iteration.
-        seed: Seed for the sample order and augmentation.
-        variant: Index that selects a different order. It is incremented after each rollback.
-        start_iter: Number of completed iterations.
-        total_iter: The last iteration.
-
-    Returns:
-        The loader and its sample order.
+    See ``DataOrder`` and ``ResumableSampler`` for the arguments.
 
     Raises:
         InvalidValueError: If an epoch has too few samples for one iteration.

@@ -27,10 +27,7 @@ from dlvr_plugin.training.setup import Training, load_state, prepare
 def train(opt: dict[str, Any], opt_file: str, given: GivenOptions) -> None:
     """Run training. No files are created or moved until the run is fully built and the first batch is loaded.
 
-    Args:
-        opt: The parsed and validated options.
-        opt_file: Path to the option file, which is copied to the experiment folder.
-        given: The options as the user wrote them, without derived values.
+    ``opt_file`` is copied to the experiment folder. ``given`` contains the user's options, without derived values.
 
     Raises:
         ValueError: If the data or a checkpoint is invalid, or the options are incompatible with the resumed run.
@@ -71,13 +68,7 @@ def train(opt: dict[str, Any], opt_file: str, given: GivenOptions) -> None:
 
 
 class TrainingLoop:
-    """The main training loop, which handles optimization, logging, validation, checkpointing and stop requests.
-
-    Args:
-        training: The model, data loaders and progress counters.
-        tb_logger: The TensorBoard writer, or None.
-        stop_request: Signals when to stop early.
-    """
+    """The main training loop, which handles optimization, logging, validation, checkpointing and stop requests."""
 
     def __init__(self, training: Training, tb_logger: SummaryWriter | None, stop_request: StopRequest) -> None:
         self.training, self.tb_logger, self.stop_request = training, tb_logger, stop_request
@@ -89,11 +80,7 @@ class TrainingLoop:
         self.progress = Progress(self.opt, self.position.current_iter, samples_per_iter, tb_logger)
 
     def run(self) -> dict[str, Any] | None:
-        """Run the training loop.
-
-        Returns:
-            None if training completes, or the training state to roll back to if it diverges.
-        """
+        """Run the training loop. Return None if it completes, or the training state to roll back to if it diverges."""
         try:
             with self.progress, closing(self.training.batches) as batches:
                 while self.position.current_iter < self.training.total_iter:

@@ -27,11 +27,7 @@ _FIRST_SECONDS = 20.0  # log the remaining time after this many seconds if no lo
 class Progress:
     """Times the iterations, writes the training log, and shows a progress bar in a terminal.
 
-    Args:
-        opt: The parsed options.
-        start_iter: Number of completed iterations.
-        samples_per_iter: Number of samples per iteration across all processes.
-        tb_logger: The TensorBoard writer, or None.
+    ``start_iter`` is the number of completed iterations. ``samples_per_iter`` counts the samples of all processes.
     """
 
     def __init__(self, opt: dict[str, Any], start_iter: int, samples_per_iter: int, tb_logger: Any) -> None:
@@ -96,11 +92,7 @@ class Progress:
     def log(self, epoch: int, current_iter: int, learning_rates: Sequence[float], values: Mapping[str, float]) -> None:
         """Write a line to the training log, and write the values to TensorBoard.
 
-        Args:
-            epoch: The epoch, counted from 0.
-            current_iter: The iteration, counted from 1.
-            learning_rates: Learning rates of the first optimizer's parameter groups.
-            values: Losses, accuracies and other scalars, by name.
+        Epochs are counted from 0 and iterations from 1. ``learning_rates`` belong to the first optimizer's groups.
         """
         speed = self._samples_per_iter * self._num_iters / self._seconds
         if self._tb_logger is not None:
@@ -170,8 +162,7 @@ def check_wandb(opt: Mapping[str, Any]) -> None:
 def init_wandb_logger(opt: dict[str, Any]) -> None:
     """Start a Weights & Biases run. This replaces BasicSR's function, which fails with current wandb versions.
 
-    Args:
-        opt: Options with ``logger.wandb.project``, and optionally ``logger.wandb.resume_id`` to resume a wandb run.
+    ``opt`` must contain ``logger.wandb.project``. The optional ``logger.wandb.resume_id`` resumes a wandb run.
 
     Raises:
         InvalidValueError: If wandb fails to start, for example because the user is not logged in.

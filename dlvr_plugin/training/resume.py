@@ -33,12 +33,8 @@ def advance_schedules(model: Any, current_iter: int, warmup_iter: int) -> None:
     """Fast-forward the learning rate schedulers of a newly built model to an iteration.
 
     This is equivalent to calling ``update_learning_rate`` once per iteration, but faster. If the model overrides that
-    method without also defining ``schedule_iters``, this function falls back to calling it once per iteration.
-
-    Args:
-        model: A BasicSR model whose schedulers have not been stepped yet.
-        current_iter: The iteration to advance to. 0 leaves the schedulers unchanged.
-        warmup_iter: Number of learning rate warm-up iterations, or -1 for no warm-up.
+    method without also defining ``schedule_iters``, this function falls back to calling it once per iteration. The
+    schedulers must not have been stepped yet. Iteration 0 leaves them unchanged. ``warmup_iter`` is -1 for no warm-up.
     """
     owner = next(each for each in type(model).__mro__ if 'update_learning_rate' in vars(each))
     if owner is BaseModel:
@@ -92,16 +88,9 @@ def check_optimizers(model: Any, state: Mapping[str, Any]) -> None:
 
 
 def check_random_state(state: Mapping[str, Any], file: Path, *, manual_seed: int | None) -> None:
-    """Check that a training state contains the seed and counters needed to resume reproducibly.
+    """Raise CheckpointError if the seed or counters needed to resume reproducibly are missing or invalid in a state.
 
-    Args:
-        state: The training state.
-        file: Path to the state, for error messages.
-        manual_seed: The seed from the options, or None if it is not set. It is used for states that BasicSR saved,
-            which do not record a seed.
-
-    Raises:
-        CheckpointError: If an entry is missing or invalid.
+    ``manual_seed`` from the options is used for states that BasicSR saved, which do not record a seed.
     """
     problem = _find_problem(state)
     if problem is None:
@@ -119,11 +108,8 @@ def check_random_state(state: Mapping[str, Any], file: Path, *, manual_seed: int
 def compare_divisions(before: Mapping[str, int] | None, after: Mapping[str, int]) -> str:
     """Describe how the world size, gradient accumulation steps or batch size changed on resume.
 
-    Return an empty string if nothing changed.
-
-    Args:
-        before: The ``DataOrder.division`` stored in the training state, or None if unknown.
-        after: The ``DataOrder.division`` of the resumed run.
+    Return an empty string if nothing changed. ``before`` is the ``DataOrder.division`` of the training state, or None
+    if unknown, and ``after`` is the resumed run's.
     """
     if before is None or before == after:
         return ''
@@ -170,15 +156,8 @@ def keep_option_file(content: bytes, target: Path, last_iter: int) -> None:
     """Copy an option file to the experiment folder, adding a header with the current time and command line.
 
     If an identical copy already exists, only a new header is added. If the existing copy differs, it is first backed up
-    under a name that includes the last iteration it was used for, such as ``NAME_until_1200.yml``.
-
-    Args:
-        content: Contents of the option file, which may already have headers.
-        target: Path of the copy.
-        last_iter: The iteration from which the run resumes.
-
-    Raises:
-        OSError: If the copy cannot be written.
+    under a name that includes the last iteration it was used for, such as ``NAME_until_1200.yml``. ``content`` may
+    already have headers. ``last_iter`` is the iteration from which the run resumes.
     """
     command = ' '.join(' '.join(sys.argv).split())
     header = f'# GENERATE TIME: {time.asctime()}\n# CMD:\n# {command}\n\n'.encode(errors='surrogateescape')

@@ -37,13 +37,8 @@ DIVERGENCE_ADVICE = (
 class Safeguards:
     """Resumes a model, guards its updates, and saves it before the run stops. All processes must call each method.
 
-    Args:
-        model: A newly built BasicSR model.
-        options: The options for precision, clipping, divergence and old checkpoints.
-        given: The options as the user wrote them.
-        position: The progress counters, which this object advances.
-        order: The sample order, which also provides the seeds.
-        state: The training state to resume from, or None.
+    ``model`` must be newly built, and ``state`` is the training state to resume from. This object advances
+    ``position``, and takes the seeds from ``order``.
 
     Attributes:
         stop_request: The stop signals. The loop sets it.

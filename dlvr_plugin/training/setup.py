@@ -61,13 +61,8 @@ class Training:
     """The data loaders, model and progress counters of a training run.
 
     The constructor builds all components and starts the data loader. Pass the instance to ``loop.TrainingLoop`` to
-    train, and close ``batches`` to stop the data loader. A new instance is built after each rollback.
-
-    Args:
-        opt: The parsed and validated options.
-        given: The options as the user wrote them.
-        state: The training state to resume from, or None to start from the beginning.
-        val_loaders: Validation loaders to reuse.
+    train, and close ``batches`` to stop the data loader. A new instance is built after each rollback. The instance
+    resumes from ``state`` and reuses ``val_loaders``, if they are given.
     """
 
     def __init__(

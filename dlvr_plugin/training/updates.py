@@ -26,8 +26,7 @@ DCNv2Pack = from_basicsr('archs.arch_util', 'DCNv2Pack')
 class BalanceMonitor:
     """Detects when the loss network T saturates, collapses or stays at chance level for many iterations.
 
-    Args:
-        patience: Number of iterations to average the accuracies over.
+    The accuracies are averaged over ``patience`` iterations.
     """
 
     def __init__(self, patience: int = 1000) -> None:
@@ -38,11 +37,8 @@ class BalanceMonitor:
     def advice(self, current_iter: int, log: dict[str, Any]) -> str | None:
         """Record the loss network's accuracies, and periodically check them for signs of unhealthy training.
 
-        The check runs every ``patience`` iterations and returns a warning message if it finds a problem.
-
-        Args:
-            current_iter: The iteration that the values belong to.
-            log: Logged values by name. Only ``t_acc_real`` and ``t_acc_fake``, both in [0, 1], are used.
+        The check runs every ``patience`` iterations and returns a warning message if it finds a problem. Only
+        ``t_acc_real`` and ``t_acc_fake`` of ``log`` are used. Both are in [0, 1].
         """
         if 't_acc_real' not in log or 't_acc_fake' not in log:
             return None
@@ -141,11 +137,7 @@ class GuardedUpdates:
 
     @contextmanager
     def batch(self, index: int) -> Iterator[None]:
-        """Context manager for the training step on one gradient accumulation batch.
-
-        Args:
-            index: Zero-based index of the batch within the iteration.
-        """
+        """Context manager for the training step on the gradient accumulation batch with the zero-based ``index``."""
         self._batch = index
         if index == 0:
             self.grad_norms, self.offset = {}, None

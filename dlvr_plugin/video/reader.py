@@ -53,16 +53,13 @@ def read_frames(
     conversion: FieldConversion | None = None,
     on_loss: Callable[[float], None] = lambda seconds: None,
 ) -> Iterator[DecodedFrame]:
-    """Decode a video file into RGB frames.
+    """Decode a video file into RGB frames with strictly increasing timestamps.
 
     ``start`` (inclusive) and ``end`` (exclusive) are timestamps in time base units. ``num_bits`` is the output bit
     depth (8 or 16), and defaults to the smallest depth that preserves the source's precision. Pass a cached result of
     ``probe_video`` as ``info`` to avoid probing the file again. With ``conversion``, all timestamps are in the time
     base of ``conversion.info``. See ``probe_video``, ``decode_video`` and ``FieldConversion`` for the remaining
     arguments.
-
-    Yields:
-        The frames, with strictly increasing timestamps.
 
     Raises:
         DataError: The file cannot be probed or decoded, or the frame size changes.
@@ -160,15 +157,12 @@ def read_frame_rate(path: Path) -> float:
 
 
 def read_video(path: Path, *, on_cut: OnCut | None = None) -> Iterator[np.ndarray]:
-    """Decode a video file to 8-bit frames in display orientation and presentation order.
+    """Decode a video file to frames (h, w, 3), BGR, uint8, in display orientation and presentation order.
 
     HDR and interlacing are not examined. For videos that users pass, use ``open_source``.
 
     If the video is truncated or has corrupt frames, ``on_cut`` is called with a message. Without ``on_cut``, an error
     is raised instead.
-
-    Yields:
-        Frames (h, w, 3), BGR, uint8.
 
     Raises:
         DataError: The file cannot be opened, has no decodable frame, or is interlaced, corrupt or truncated.

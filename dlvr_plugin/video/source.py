@@ -312,12 +312,9 @@ class VideoSource(FrameSource):
 
 
 def open_source(path: Path, reading: VideoReading | None) -> VideoSource:
-    """Open a video, and log all warnings about it now, so that worker processes do not repeat them.
+    """Open a ``VideoSource``, and log all warnings about it now, so that worker processes do not repeat them.
 
     Unless ``reading`` selects tone mapping, HDR video is read unchanged, with a warning.
-
-    Raises:
-        DataError: See ``VideoSource``.
     """
     source = VideoSource(path, **asdict(reading or VideoReading()), allow_hdr=True)
     source.log_warnings()

@@ -183,11 +183,8 @@ def read_packets(
 ) -> tuple[Iterator[Packet], FrameTimes]:
     """Return an iterator over all packets of a video stream, and an object that computes their frame timestamps.
 
-    Args:
-        container: The open file, positioned before its first packet.
-        stream: The video stream.
-        old_times: Use legacy timestamps, to resume a job started by an older version. Legacy timestamps differ for
-            concatenated recordings and for files that store only decoding timestamps.
+    ``container`` must be positioned before its first packet. ``old_times`` selects legacy timestamps, to resume a job
+    of an older version. They differ for concatenated recordings and for files with only decoding timestamps.
     """
     if old_times:
         packets, times = _find_times(container, stream, container.demux(stream))

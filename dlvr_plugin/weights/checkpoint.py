@@ -321,16 +321,10 @@ def check_weights(
     is_strict: bool = True,
     option: str | None = None,
 ) -> None:
-    """Check that the tensor names and shapes in a loaded state dict match a network.
+    """Check that the tensor names and shapes of a loaded state dict, ``found``, match a network's, ``wanted``.
 
-    Args:
-        found: State dict loaded from the file.
-        wanted: State dict of the network.
-        where: File name to show in the error message.
-        network: Network name to show in the error message.
-        is_strict: If True, all tensors must match. Otherwise, at least one must match.
-        option: Name of the option that controls strict loading, if any. The error message suggests disabling it
-            if most tensors match.
+    Without ``is_strict``, one matching tensor is enough. Errors name the file ``where`` and the ``network``. If most
+    tensors match, they suggest disabling ``option``, which controls strict loading.
 
     Raises:
         CheckpointError: The weights belong to a different network. The message names the first mismatched tensor.

@@ -106,11 +106,7 @@ def load_weights(
 ) -> None:
     """Load weights into a network, ignoring any extra tensors.
 
-    Args:
-        network: Network to load the weights into.
-        found: Weights to load.
-        label: Network name to show in error messages.
-        name_of: Function that maps a parameter name to the corresponding key in the weights file.
+    ``name_of`` maps a parameter name to its key in the weights file. ``label`` names the network in errors.
 
     Raises:
         CheckpointError: A tensor is missing or has the wrong shape.

@@ -101,7 +101,7 @@ def read_complete_state(path: Path, models: Path) -> dict[str, Any]:
 def load_resume_state(
     opt: dict[str, Any], check: Callable[[dict[str, Any], Path], None] | None = None
 ) -> dict[str, Any] | None:
-    """Load the training state to resume from onto the CPU.
+    """Load the training state to resume from onto the CPU, or return None if there is nothing to resume.
 
     If ``auto_resume`` is set, the experiment's latest complete state is loaded. Log messages about any newer states
     that were skipped as incomplete are returned under the key ``left_out``. If ``auto_resume`` is not set or no state
@@ -111,9 +111,6 @@ def load_resume_state(
     Args:
         opt: Parsed options.
         check: Callback that receives the state and its path before they are used. It may raise to reject the state.
-
-    Returns:
-        The training state, or None if there is nothing to resume.
 
     Raises:
         CheckpointError: None of the existing states is complete, the requested state is incomplete, or resuming from

@@ -24,13 +24,8 @@ from dlvr_plugin.training.safeguards import DIVERGENCE_ADVICE, Safeguards
 class GuardedTraining:
     """Adapters for the functions of BasicSR's training script and for the methods of its model.
 
-    Each adapter receives the original function as its first argument.
-
-    Args:
-        opt: The parsed options.
-        options: The options of the safeguards.
-        given: The options as the user wrote them.
-        resources: Is closed when the script's run ends.
+    Each adapter receives the original function as its first argument. ``given`` contains the options as the user wrote
+    them. ``resources`` is closed when the script's run ends.
     """
 
     def __init__(self, opt: dict[str, Any], options: RunOptions, given: TolerantOptions, resources: ExitStack) -> None:

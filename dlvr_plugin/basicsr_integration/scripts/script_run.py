@@ -194,11 +194,7 @@ def _build_plain_model(build: Callable[..., Any], opt: dict[str, Any]) -> Any:
 class _PlainRun:
     """Wraps the functions that a BasicSR script calls to build its data loaders and model, to add the start check.
 
-    Args:
-        opt: The parsed options.
-        capabilities: The record of this run.
-        notes: Lines for the log, which does not exist yet.
-        warnings: Warnings for the log.
+    ``notes`` and ``warnings`` are lines for the log, which does not exist yet.
     """
 
     def __init__(

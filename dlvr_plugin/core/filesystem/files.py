@@ -160,11 +160,7 @@ def _sync_names(folder: Path) -> None:
 
 @contextmanager
 def atomic_folder(target: Path) -> Iterator[Path]:
-    """Yield an empty temporary folder, and rename it to ``target`` if the block succeeds.
-
-    Raises:
-        FileExistsError: The target already exists.
-    """
+    """Yield an empty temporary folder, and rename it on success. Raise FileExistsError if ``target`` exists."""
     if os.path.lexists(target):
         raise FileExistsError(f'{target} already exists. Remove it or choose a different name.')
     partial = make_partial_folder(target)

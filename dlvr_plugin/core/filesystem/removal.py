@@ -35,9 +35,6 @@ def remove_own(path: Path, proof: Proof = is_temporary, *, wait: bool = True) ->
         path: The file or folder to delete. A missing path is ignored, and symlinks are never followed.
         proof: A predicate that returns True if a file was created by this package and can be deleted.
         wait: On Windows, retry for a few seconds if the file is open in another program.
-
-    Raises:
-        OSError: A file cannot be deleted.
     """
     if _is_folder(path):
         with contextlib.suppress(FileNotFoundError):  # another process that shares the job has just removed it

@@ -231,10 +231,7 @@ def write_clip(folder: Path, frames: Iterable[np.ndarray]) -> None:
 def make_demo_clips(root: Path, *, num_frames: int = 100, size: tuple[int, int] = (192, 256)) -> None:
     """Generate the demo clips in the REDS layout: ``train_sharp``, ``train_sharp_bicubic/X4`` and meta files.
 
-    Args:
-        root: Folder to create.
-        num_frames: Number of frames per clip. BasicSR's REDS datasets require 100.
-        size: Frame height and width, which must be multiples of 4.
+    BasicSR's REDS datasets require 100 frames per clip. ``size`` is the frame height and width.
 
     Raises:
         InvalidValueError: The height or width is not a multiple of 4.

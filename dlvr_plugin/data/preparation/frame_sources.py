@@ -35,12 +35,7 @@ from dlvr_plugin.video.reading import VideoReading
 class ClipFrames(Dataset[list[Item]]):
     """Loads and processes frames from image folders or an LMDB during dataset preparation.
 
-    Args:
-        store: Source dataset.
-        clips: Names of the clips to load.
-        processing: Processing to apply to each frame.
-        lossy: Whether to allow lossy conversion to 8-bit RGB.
-        in_ascii: Whether to restrict clip names to ASCII, for compatibility with older versions.
+    ``lossy`` and ``in_ascii`` are as in ``find_source``.
 
     Attributes:
         num_bytes: Estimated output size in bytes.

@@ -151,11 +151,7 @@ class StoreReport:
     def add(self, level: Level, what: str, clip: str | None = None, *, part: str | None = None) -> None:
         """Add an error, warning or note to the report.
 
-        Args:
-            level: Severity of the problem.
-            what: Description of the problem.
-            clip: Name of the affected clip, or None if the problem is not specific to a clip.
-            part: Additional location information, such as a frame name.
+        ``clip`` is None if the problem is not specific to a clip. ``part`` is a further location, such as a frame name.
         """
         place = ', '.join(each for each in (f'clip {clip}' if clip else None, part) if each)
         self.findings.append(Finding(level, f'{self.root}: {place}' if place else str(self.root), what, clip))

@@ -74,11 +74,8 @@ class Processing:
     def make(self, read: Callable[[int], np.ndarray], run: range, *, clip: str, num_frames: int) -> list[np.ndarray]:
         """Load and process a chunk of consecutive frames from a clip.
 
-        Args:
-            read: Function that takes a frame index and returns a uint8 BGR image (h, w, 3).
-            run: Frame indices to process. The chunk size must not exceed ``run_length``.
-            clip: Name of the clip.
-            num_frames: Total number of frames in the clip.
+        ``read`` returns the uint8 BGR image (h, w, 3) for a frame index. ``run`` contains at most ``run_length``
+        indices, and ``num_frames`` is the length of the whole clip.
         """
         degradation = self.degradation
         if isinstance(degradation, StoredCopy):
@@ -95,10 +92,7 @@ class Processing:
     def num_bytes(self, num_frames: int, size: tuple[int, int], compression: float) -> int:
         """Estimate the storage size of the processed frames in bytes.
 
-        Args:
-            num_frames: Number of frames.
-            size: Height and width of the source frames.
-            compression: Ratio of the PNG size to the uncompressed size.
+        ``size`` is the source height and width. ``compression`` is the ratio of the PNG size to the uncompressed size.
         """
         height, width = (side // self.scale for side in size)
         frame = height * width * 3 * (compression if self.codec == 'png' else 1)

@@ -28,10 +28,7 @@ _MOST_LISTED = 3
 class SourceFiles:
     """The files or LMDB records of each selected clip or video of a source, and their current stamps.
 
-    Args:
-        root: The source. See ``find_source``.
-        selection: The keyword arguments of ``find_source``.
-        without: Files and folders under ``root`` to ignore.
+    ``root``, ``without`` and the keywords in ``selection`` are the arguments of ``find_source``.
 
     Raises:
         DataError: The source is invalid, or a selected clip does not exist.

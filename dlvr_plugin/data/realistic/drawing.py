@@ -57,10 +57,8 @@ class Draw:
     def walk(self, limits: Limits, *, step: float, start: float | None = None) -> tuple[float, ...]:
         """Sample a parameter value for each frame using a bounded random walk.
 
-        Args:
-            limits: Minimum and maximum value.
-            step: Maximum difference between consecutive frames, before scaling by ``self.change``.
-            start: Value for the first frame. If None, it is sampled uniformly from ``limits``.
+        Consecutive values differ by at most ``step`` times ``self.change``. If ``start`` is None, the first value is
+        sampled uniformly from ``limits``.
         """
         place = self.number(limits) if start is None else start
         reach = step * self.change

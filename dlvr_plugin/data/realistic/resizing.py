@@ -32,12 +32,8 @@ def resize(frames: Tensor, size: tuple[int, int], mode: ResizeMode) -> Tensor:
 def scaled_size(size: tuple[int, int], factor: float, of: tuple[int, int]) -> tuple[int, int]:
     """Compute the output size for a resize, rounding down and keeping the shorter side at least 16 pixels.
 
-    Frames whose shorter side is already below 16 pixels are not downscaled further.
-
-    Args:
-        size: Current frame size (height, width).
-        factor: Scale factor.
-        of: Reference size (height, width) to multiply by ``factor``.
+    Frames whose shorter side is already below 16 pixels are not downscaled further. ``size`` is the current size, and
+    ``factor`` multiplies the reference size ``of``. Both are (height, width).
 
     >>> scaled_size((64, 96), 0.5, of=(64, 96)), scaled_size((64, 96), 0.1, of=(64, 96))
     ((32, 48), (16, 24))

@@ -50,11 +50,7 @@ class StoredCopy:
     def __call__(self, images: Sequence[np.ndarray], *, clip: str, first: int, num_frames: int) -> list[np.ndarray]:
         """Degrade a chunk of consecutive frames, after cropping the bottom and right edges to a multiple of the scale.
 
-        Args:
-            images: Frames (H, W, 3), uint8 BGR.
-            clip: Name of the clip.
-            first: Index of the first frame within the clip.
-            num_frames: Total number of frames in the clip.
+        ``images`` are (H, W, 3), uint8 BGR, and start at index ``first`` of a clip with ``num_frames`` frames.
         """
         with _one_thread():
             frames = to_frames(images, self.scale).flip(1)  # BGR -> RGB

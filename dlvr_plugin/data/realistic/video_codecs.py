@@ -203,11 +203,7 @@ def quality_range(codec: RealisticCodec) -> tuple[int, int]:
 
 
 def check_codec(codec: str, name: str) -> None:
-    """Check that PyAV's FFmpeg build includes both an encoder and a decoder for the given codec.
-
-    Raises:
-        InvalidValueError: The codec is unknown or unavailable. ``name`` identifies the option in the message.
-    """
+    """Raise InvalidValueError for the option ``name`` unless PyAV's FFmpeg build can encode and decode the codec."""
     available = [each for each in get_args(RealisticCodec) if _is_available(each)]
     if codec not in available:
         problem = "is not supported by PyAV's FFmpeg build" if codec in _FORMATS else 'is not a known codec'

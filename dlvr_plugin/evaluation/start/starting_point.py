@@ -60,9 +60,7 @@ def is_gan_model(weights: Path) -> bool:
 def check_starting_point(opt: Mapping[str, Any], net: nn.Module | None) -> StartingPoint:
     """Compare a generator's output on the training set with the ground truth and with plain upscaling.
 
-    Args:
-        opt: The options of a training run.
-        net: The generator with its starting weights. If it is None, only the pairs are checked.
+    ``net`` has its starting weights. If it is None, only the pairs are checked.
     """
     try:
         if net is None and not opt['datasets']['train'].get('dataroot_lq'):

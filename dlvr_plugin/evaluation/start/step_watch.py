@@ -35,9 +35,7 @@ def has_stock_methods(model: Any, *chosen: str) -> bool:
 def watch_first_steps(model: Any, *, is_strict: bool) -> None:
     """Wrap ``optimize_parameters`` to explain its errors.
 
-    Args:
-        model: A BasicSR model.
-        is_strict: Whether to also reject a step that succeeds only by broadcasting one ground-truth frame over a clip.
+    With ``is_strict``, also reject a step that succeeds only by broadcasting one ground-truth frame over a clip.
     """
     step, has_succeeded, is_first = model.optimize_parameters, False, True
 

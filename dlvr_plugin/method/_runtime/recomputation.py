@@ -34,10 +34,7 @@ _results: WeakKeyDictionary[nn.Module, deque[tuple[Tensor, Tensor]]] = WeakKeyDi
 def compute_once(owner: nn.Module, compute: Callable[[], Tensor], inputs: Sequence[Tensor]) -> Tensor:
     """Return ``compute()``, or its earlier result if activation checkpointing is repeating the call.
 
-    Args:
-        owner: The loss module.
-        compute: Function that computes the loss.
-        inputs: The arguments of the call. The loss is differentiable with respect to the first one.
+    ``owner`` is the loss module. The loss is differentiable with respect to the first of the call's ``inputs``.
     """
     if not torch.is_grad_enabled():
         return compute()

@@ -98,10 +98,7 @@ class _NotDifferentiable(torch.autograd.Function):
 def with_gradient(output: Tensor, loss: Tensor, gradient: Tensor) -> Tensor:
     """Attach a precomputed gradient to a detached loss, so that ``backward()`` propagates it through ``output``.
 
-    Args:
-        output: Network output of any shape.
-        loss: Detached scalar loss.
-        gradient: Gradient of the loss with respect to ``output``, with the same shape as ``output``.
+    ``loss`` is a scalar, and ``gradient`` is its gradient with respect to ``output``, with the same shape.
 
     >>> weight = torch.ones(2, requires_grad=True)
     >>> with_gradient(3 * weight, torch.tensor(7.0), torch.tensor([1.0, 2.0])).backward()

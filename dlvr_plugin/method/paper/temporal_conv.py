@@ -12,15 +12,7 @@ from torch import Tensor, nn
 
 
 class TemporalConv(nn.Conv3d):
-    """A 3D convolution with kernel size (3, k, k), stride (1, s, s) and padding (1, p, p).
-
-    Args:
-        in_channels: Number of input channels.
-        out_channels: Number of output channels.
-        kernel_size: Spatial kernel size k.
-        stride: Spatial stride s.
-        padding: Spatial padding p.
-    """
+    """A 3D convolution with kernel size (3, k, k), stride (1, s, s) and padding (1, p, p)."""
 
     def __init__(self, in_channels: int, out_channels: int, kernel_size: int, stride: int, padding: int) -> None:
         super().__init__(

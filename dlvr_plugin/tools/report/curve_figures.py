@@ -36,12 +36,9 @@ def draw_curves(runs: Mapping[str, Mapping[str, Series]], tags: Sequence[str], *
     """Plot raw and smoothed training curves, with one subplot per TensorBoard tag.
 
     Raw values are drawn as faint lines and smoothed values as bold lines. For runs with multiple seeds, the bold line
-    is the mean across seeds and a shaded band shows the min-max range.
-
-    Args:
-        runs: The logged scalars, keyed by run name and then by tag.
-        tags: The tags to plot. Runs that did not log a tag are omitted from that subplot.
-        smoothing: Decay factor of the exponential moving average.
+    is the mean across seeds and a shaded band shows the min-max range. ``runs`` is keyed by run name and then by tag.
+    Runs that did not log a tag are omitted from that subplot. ``smoothing`` is the decay factor of the exponential
+    moving average.
 
     Raises:
         ValueError: If ``smoothing`` is not in [0, 1).

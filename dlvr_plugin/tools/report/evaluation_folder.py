@@ -11,11 +11,7 @@ _FORMATS = {'metrics.csv': format_csv, 'table.md': format_markdown, 'table.tex':
 
 
 def check_folder(folder: Path) -> None:
-    """Check that evaluation results can be written to ``folder`` without overwriting user files.
-
-    Raises:
-        FileExistsError: If an existing output file was not created by dlvr or has been modified.
-    """
+    """Raise FileExistsError if writing results to ``folder`` would overwrite a user's file or a modified output."""
     if not _unlisted_files(folder):
         for name in _FORMATS:
             check_output(folder / name)

@@ -24,9 +24,7 @@ from dlvr_plugin.tools.report.text_table import format_table
 def format_terminal(evaluation: Evaluation, *, styled: bool = True) -> str:
     """Format the per-clip means, the overall means and their confidence intervals for the terminal.
 
-    Args:
-        evaluation: The evaluation results.
-        styled: Print the best value in bold and underline the second best. If False, mark them with ``*`` and ``_``.
+    The best value is bold and the second best is underlined. Without ``styled``, they are marked ``*`` and ``_``.
     """
     tables = [_format_means(evaluation, TERMINAL if styled else PLAIN, *each) for each in _all_means(evaluation)]
     lines = ['\n\n'.join(tables), '', *_format_intervals(evaluation), '', *_notes(evaluation)]

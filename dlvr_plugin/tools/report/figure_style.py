@@ -107,12 +107,9 @@ def add_text(figure: Figure, x: float, y: float, text: str, **properties: Any) -
 
 
 def fit_texts(texts: Sequence[Text], width: float) -> float:
-    """Reduce the font size of each label until it fits in ``width`` inches.
+    """Reduce the font size of each label until it fits in ``width`` inches, and return the largest width in inches.
 
     Labels that are still too wide at the minimum font size are truncated.
-
-    Returns:
-        The width of the widest text, in inches.
     """
     widths = [0.0]
     for text in texts:
@@ -136,12 +133,9 @@ def _measure(text: Text) -> float:
 
 
 def check_suffix(path: Path) -> list[Path]:
-    """Validate the file extension of a figure and return a list of output paths.
+    """Return the output paths of a figure. Raise InvalidValueError if the file extension is not supported.
 
     If ``path`` has no extension, the list contains both a PNG and a PDF path.
-
-    Raises:
-        InvalidValueError: If the extension is not supported.
     """
     if not path.suffix:
         return [path.with_name(path.name + suffix) for suffix in SUFFIXES]
@@ -154,16 +148,10 @@ def check_suffix(path: Path) -> list[Path]:
 
 
 def save_figure(figure: Figure, path: Path, dpi: int = 300, *, keep_aside: bool = False) -> list[Path]:
-    """Save a figure as PNG or PDF. The output is byte-for-byte reproducible.
+    """Save a figure as PNG or PDF, and return the saved paths. The output is byte-for-byte reproducible.
 
-    Args:
-        figure: The figure to save.
-        path: Output path. If it has no extension, both formats are written.
-        dpi: Resolution of the PNG file and of any images embedded in the PDF file.
-        keep_aside: If True, rename a conflicting file instead of raising an error (see ``write_outputs``).
-
-    Returns:
-        The paths of the saved files.
+    If ``path`` has no extension, both formats are written. ``dpi`` also applies to images embedded in the PDF file. See
+    ``write_outputs`` for ``keep_aside``.
 
     Raises:
         InvalidValueError: If the extension is not supported.

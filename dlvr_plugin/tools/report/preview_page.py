@@ -13,11 +13,7 @@ _STYLES = ('base.css', 'viewer.css')
 
 
 def write_preview_page(frames: Sequence[PreviewFrame], *, title: str) -> Path:
-    """Write ``index.html`` to the folder that contains the preview images, and return its path.
-
-    Raises:
-        OSError: If the file cannot be written.
-    """
+    """Write ``index.html`` to the folder that contains the preview images, and return its path."""
     parts = {
         'mark': MARK,
         'title': html.escape(title),

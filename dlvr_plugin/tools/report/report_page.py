@@ -169,11 +169,7 @@ def _is_report(page: Path) -> bool:
 def _read_pictures(
     evaluation: Evaluation, clips: Sequence[str], methods: Sequence[EvaluatedClips]
 ) -> Iterator[_Picture]:
-    """Yield all frames, grouped by method.
-
-    Raises:
-        DataError: If a clip is missing or has changed since it was evaluated.
-    """
+    """Yield all frames, grouped by method. Raise DataError if a clip is missing or has changed since its evaluation."""
     method_slugs, clip_slugs = _slug_all([method.label for method in methods]), _slug_all(clips)
     for index, method in enumerate(methods):
         method.warn_of_mere_list(clips)

@@ -62,15 +62,9 @@ def _keep_latest(steps: list[int], values: list[float]) -> Series:
 
 
 def find_tags(tags: list[str], wanted: list[str] | None) -> list[str]:
-    """Select the TensorBoard tags to plot.
+    """Return the full names of the TensorBoard tags to plot, in the order of ``wanted``.
 
-    Args:
-        tags: All available tags.
-        wanted: Tags to select, each given in full or as the part after the last slash. If None, all loss tags are
-            selected, followed by all accuracy tags.
-
-    Returns:
-        The full names of the matching tags, in the requested order.
+    A wanted tag is given in full or as the part after the last slash. None selects all losses, then all accuracies.
 
     Raises:
         InvalidValueError: If a requested tag does not exist, or if ``wanted`` is None and no losses or accuracies

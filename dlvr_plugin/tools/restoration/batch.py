@@ -279,12 +279,9 @@ def without_finished(
 ) -> list[VideoRestoration]:
     """Filter out jobs that are already complete or would overwrite another file, and return the remaining jobs.
 
-    Args:
-        jobs: The jobs to filter. A message is printed for each completed job.
-        model: The model used for restoration.
-        on_problem: Called with the error for each job that would overwrite another file.
-        earlier: The checkpoint from a previous release of the selected bundled model. Its outputs also count as
-            complete, unless ``job.replaces`` is True.
+    A message is printed for each completed job, and ``on_problem`` receives the error for each conflict. ``earlier`` is
+    the bundled model's checkpoint from a previous release. Its outputs also count as complete, unless ``job.replaces``
+    is True.
     """
     inputs, left, taken = {job.source.path.resolve() for job in jobs}, [], dict[Path, Path]()
     for job in jobs:

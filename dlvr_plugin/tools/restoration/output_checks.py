@@ -34,11 +34,7 @@ def check_targets(
 ) -> None:
     """Check that writing a job's outputs will not overwrite an input or an unrelated file.
 
-    Args:
-        targets: The output video path and the output frame folder (or image) path. Either can be None.
-        journal: The job's saved progress.
-        source: The input frame source.
-        replaces: Whether outputs from a previous run may be overwritten.
+    ``targets`` contains the path of the video and the path of the frame folder (or image). Either can be None.
 
     Raises:
         DataError: An output path is the same as the input path or is located inside it.

@@ -55,12 +55,8 @@ _LONG_PIXELS = 2 * 10**7  # total pixels (ten 1080p frames) below which no time 
 def restore_video(job: VideoRestoration, model: LoadedModel, *, devices: Sequence[str], share: tuple[int, int]) -> str:
     """Restore a video, resuming from saved progress if available, and return a summary message.
 
-    Args:
-        job: The input, output paths and restoration options.
-        model: The model used for restoration.
-        devices: The devices to run on, with one process per device.
-        share: A tuple ``(index, count)`` for splitting the job across ``count`` separate invocations. ``index`` is the
-            zero-based index of this invocation.
+    One process runs per device. ``share`` is ``(index, count)``: the zero-based index of this invocation, and the
+    number of separate invocations that split the job.
 
     Raises:
         UserError: The input, the model or an option is invalid.

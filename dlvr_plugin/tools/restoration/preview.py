@@ -334,10 +334,7 @@ def _part(source: FrameSource, options: RestoreOptions) -> tuple[int, int]:
 def _read_around(source: FrameSource, place: float, part: tuple[int, int]) -> _Shown:
     """Read a frame to preview, along with its temporal neighbors.
 
-    Args:
-        source: The input frame source.
-        place: The relative position of the frame in the range, from 0 (start) to 1 (end).
-        part: The frame range, as ``(start, stop)`` indices.
+    ``place`` is the relative position, from 0 to 1, in the frame range ``part``, which is ``(start, stop)``.
     """
     begin, end = part
     wanted = begin + round(place * (end - begin))

@@ -62,10 +62,7 @@ class Position:
 
 
 def parse_position(text: str) -> Position:
-    """Parse a frame number or a time.
-
-    Raises:
-        InvalidValueError: The text is neither a frame number nor a time.
+    """Parse a frame number or a time, and raise InvalidValueError for any other text.
 
     >>> parse_position('1200')
     Position(frame=1200, seconds=None)

@@ -102,11 +102,8 @@ def restore_segments(
 ) -> None:
     """Restore the unfinished segments. Frames are decoded and encoded in background threads.
 
-    Args:
-        results: The writer for the restored frames.
-        segments: The segments to restore, in order. Segments that share a hidden state must be passed together.
-        engine: The inference engine.
-        on_frame: Called once with the number of frames that are already finished, then with 1 for each new frame.
+    ``segments`` must be in order, and segments that share a hidden state must be passed together. ``on_frame`` is
+    called once with the number of frames that are already finished, then with 1 for each new frame.
 
     Raises:
         DataError: A frame cannot be read.
@@ -273,12 +270,8 @@ def with_smaller_tiles(plan: Plan, journal: RestoreJournal, *, overlap: int | No
     """Halve a job's tile area to reduce memory usage, and save the new tile settings.
 
     The saved hidden states of a recurrent network depend on the tile size, so the state is reset at the first
-    unfinished segment, as if there were a scene cut.
-
-    Args:
-        plan: The job's current segment and tile layout.
-        journal: The job's saved progress.
-        overlap: The tile overlap specified by the user, or None to choose it automatically.
+    unfinished segment, as if there were a scene cut. ``overlap`` is the tile overlap that the user specified, or None
+    to choose it automatically.
 
     Returns:
         The updated layout, or None if the tiles are already at the minimum size.

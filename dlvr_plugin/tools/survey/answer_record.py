@@ -73,11 +73,7 @@ class Answer(NamedTuple):
 
 
 def parse_json(content: bytes | str) -> Any:
-    """Parse untrusted JSON.
-
-    Raises:
-        DataError: If the content is not valid JSON or is nested too deeply.
-    """
+    """Parse untrusted JSON. Raise DataError if it is invalid or nested too deeply."""
     try:
         return json.loads(content)
     except (ValueError, RecursionError) as error:

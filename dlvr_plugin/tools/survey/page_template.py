@@ -21,13 +21,8 @@ def build_page(study: Study, participant: Participant, *, signing_key: str | Non
     """Render a participant's HTML page for a user study.
 
     To keep the study blind, the page contains no method or clip names, and attention checks are indistinguishable from
-    regular questions.
-
-    Args:
-        study: The study definition.
-        participant: The participant to render the page for.
-        signing_key: Hex-encoded key for static hosting. If given, answers are stored in the browser and exported as a
-            signed file. If None, answers are submitted to the study server.
+    regular questions. With the hex-encoded ``signing_key`` for static hosting, answers are stored in the browser and
+    exported as a signed file. Without it, they are submitted to the study server.
     """
     # The data is escaped so that it cannot close its element. The CSP hashes allow only the page's own script to run.
     script = '\n' + read_parts(_SHARED_SCRIPTS) + read_parts(_SCRIPTS, _PARTS)

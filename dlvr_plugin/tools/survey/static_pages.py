@@ -31,11 +31,8 @@ def write_pages(study: Study, site: Path) -> None:
 class Collected(NamedTuple):
     """The result of importing an answer file.
 
-    Attributes:
-        file: Path to the answer file.
-        num_stored: Number of newly stored answers.
-        num_known: Number of answers that were already in the database.
-        refused: The reason the file was rejected, or an empty string if it was accepted.
+    ``num_known`` counts the answers that were already in the database. ``refused`` is the reason the file was rejected,
+    or an empty string.
     """
 
     file: Path

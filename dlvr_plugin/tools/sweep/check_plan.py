@@ -128,15 +128,7 @@ def _awaited_files(opt: Any, options: ChangedOptions) -> Iterator[tuple[KeyPath,
 
 
 def _why_not_saved(path: Path, maker: PlannedRun) -> str:
-    """Check whether a prerequisite run, such as pretraining, will produce a given checkpoint.
-
-    Args:
-        path: Checkpoint path that a later run needs to load.
-        maker: The run that is expected to save the checkpoint.
-
-    Returns:
-        The reason why the checkpoint will be missing, or an empty string if it will be available.
-    """
+    """Return the reason why the prerequisite run ``maker`` will not save a checkpoint, or an empty string."""
     opt = maker.run.options
     match = _NETWORK.fullmatch('/'.join(path.parts[-2:]))
     networks = [name.removeprefix('network_') for name in opt if str(name).startswith('network_')]

@@ -55,10 +55,7 @@ def _variables(values: Mapping[str, str]) -> Iterator[None]:
 class ClusterRun:
     """A cluster job that trains and evaluates a single sweep run, and resumes after being requeued.
 
-    Args:
-        folder: Path to the sweep folder.
-        name: Name of the run to execute.
-        environment: Extra environment variables for the training and evaluation subprocesses.
+    ``folder`` is the sweep folder. ``environment`` has extra variables for the training and evaluation subprocesses.
     """
 
     def __init__(self, folder: str, name: str, environment: Mapping[str, str] | None = None) -> None:
@@ -117,10 +114,7 @@ class ClusterJobs:
     def starter(self, sweep: Sweep, share: Share) -> StartRun:
         """Return a function that submits a sweep run as a cluster job.
 
-        Args:
-            sweep: The sweep that the runs belong to.
-            share: Callback that maps a worker index to environment variables that limit the worker's CPU threads and
-                GPUs. Only used for local jobs.
+        For local jobs, ``share`` maps a worker index to the environment variables that limit its CPU threads and GPUs.
 
         Raises:
             InvalidValueError: If the cluster is not available or does not support a parameter.

@@ -21,11 +21,8 @@ _TOTALS = ('l_g', 'l_d', 'l_t')  # loss prefixes of the generator, the host mode
 def read_curves(sweep: Sweep, cases: Sequence[Case], *, totals: bool = False) -> dict[str, dict[str, Series]]:
     """Load the loss curves of a sweep from its TensorBoard logs.
 
-    Args:
-        sweep: The sweep to read.
-        cases: The sweep configurations to include. Configurations without logs are skipped with a warning.
-        totals: If True, return the total loss of each network (``l_g``, ``l_d`` and ``l_t``) instead of the individual
-            terms. The logged terms are already weighted, so each total equals the training objective.
+    Configurations without logs are skipped with a warning. With ``totals``, the total loss of each network (``l_g``,
+    ``l_d`` and ``l_t``) replaces its terms. The terms are already weighted, so each total is the training objective.
 
     Returns:
         A nested dict ``{case: {tag: series}}``. Each series has one row per run and only includes the iterations that

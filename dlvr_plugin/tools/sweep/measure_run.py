@@ -41,10 +41,7 @@ _JOURNAL = '.measured.jsonl'
 def measure_run(sweep: Sweep, name: str, restore: Callable[[Path], object]) -> None:
     """Run inference on the test set and compute metrics for each checkpoint that has not been evaluated yet.
 
-    Args:
-        sweep: The sweep that contains the run.
-        name: Name of the run to evaluate.
-        restore: Callback that takes the path of a test option file and runs inference, like ``dlvr test``.
+    ``restore`` takes the path of a test option file and runs inference, like ``dlvr test``.
 
     Raises:
         InvalidValueError: If the run does not exist or has no evaluation step.

@@ -163,13 +163,7 @@ def result_of(evaluation: Evaluation) -> MethodEntry:
 def choose_metrics(
     results: SweepResults, wanted: Sequence[str] | None, *, argument: str = '--metrics'
 ) -> dict[str, MetricEntry]:
-    """Select metrics from the sweep results by name.
-
-    Args:
-        results: The evaluation results of the sweep.
-        wanted: Metric names in the desired order, or None to select all metrics.
-        argument: Command-line flag to show in the error message if a requested metric was not computed.
-    """
+    """Return the ``wanted`` metrics in that order, or all if None. Errors name the command-line flag ``argument``."""
     for name in wanted or ():
         if name not in results.metrics:
             raise InvalidValueError(

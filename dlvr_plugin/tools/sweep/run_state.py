@@ -76,15 +76,9 @@ def has_stage(
 ) -> bool:
     """Return True if the evaluation of a checkpoint has reached ``stage`` with the current settings and inputs.
 
-    A stage does not count as reached if its output files have been deleted.
-
-    Args:
-        sweep: The sweep that contains the run.
-        case: The sweep configuration that the run belongs to.
-        run: The run that is being evaluated.
-        iteration: Checkpoint iteration, or None for the final checkpoint.
-        stage: One of 'restoring' (inference started), 'restored' (inference finished) or 'measured' (metrics computed).
-        seen: Fingerprints to share between several calls.
+    A stage does not count as reached if its output files have been deleted. The stages are 'restoring' (inference
+    started), 'restored' (inference finished) and 'measured' (metrics computed). ``iteration`` is None for the final
+    checkpoint. Several calls can share the fingerprints in ``seen``.
     """
     result = {'measured': sweep.metrics_file(run, iteration), 'restored': results_folder(sweep, run, iteration)}
     exists = stage not in result or result[stage].exists()

@@ -36,10 +36,7 @@ def find_gpus(text: str | None) -> list[str]:
 def slot_environment(slot: int, num_slots: int, gpus: Sequence[str]) -> dict[str, str]:
     """Return the environment variables that assign a GPU and a CPU thread count to a parallel worker.
 
-    Args:
-        slot: Zero-based worker index.
-        num_slots: Total number of workers.
-        gpus: GPU device IDs, which are assigned to workers round-robin.
+    ``slot`` is the zero-based worker index. GPUs are assigned round-robin.
     """
     environment = {'CUDA_VISIBLE_DEVICES': gpus[slot % len(gpus)]} if gpus else {}
     if num_slots > 1 and 'OMP_NUM_THREADS' not in os.environ:

@@ -95,13 +95,8 @@ def values_of_clips(
 ) -> dict[str, str]:
     """Return the experiment name and dataset settings to substitute into the option file templates.
 
-    Args:
-        clips: The dataset settings.
-        scale: The upscaling factor.
-        step: The crop size is rounded down to a multiple of this value.
-        smallest: The minimum crop size.
-        num_frame: Number of frames per training sample. Shorter clips are excluded.
-        val_frames: Maximum number of validation frames per clip.
+    The crop size is rounded down to a multiple of ``step``, and is at least ``smallest``. Clips with fewer than
+    ``num_frame`` frames are excluded. ``val_frames`` is the maximum number of validation frames per clip.
 
     Raises:
         InvalidValueError: The name or the degradation is invalid.

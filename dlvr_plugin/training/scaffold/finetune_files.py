@@ -71,12 +71,7 @@ def make_finetuning(
 ) -> dict[Path, str]:
     """Return the contents of two commented option files, one for fine-tuning and one for testing.
 
-    Args:
-        clips: The training data.
-        weights: The path of the pretrained checkpoint.
-        generator: The network loaded from that checkpoint.
-        imports: Modules that register the class of the network.
-        length: The number of iterations.
+    ``generator`` is the network loaded from the checkpoint ``weights``, and ``imports`` register its class.
 
     Raises:
         InvalidValueError: The network has no ``ArchSpec`` or does not match the data, or the run name is invalid.

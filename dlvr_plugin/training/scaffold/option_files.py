@@ -116,17 +116,7 @@ def make_texts(
 ) -> dict[Path, str]:
     """Generate three commented option files: pretraining, fine-tuning with the learned loss, and testing.
 
-    Args:
-        folder: The folder for the option files.
-        gt: The ground-truth dataset.
-        lq: The low-quality dataset. See ``Clips`` for the default.
-        name: The prefix of the run names.
-        scale: The upscaling factor, from 1 to 4.
-        val_clips: The clips or images to hold out for validation.
-        size: The generator size and training schedule.
-        degradation: The degradation to use if ``lq`` is None.
-        preset: The preset of the realistic degradation.
-        method: The method of the second file. See ``Clips``.
+    ``scale`` is from 1 to 4. See ``Clips`` for the dataset arguments and for ``method``, which selects the second file.
 
     Returns:
         A mapping from path to file contents, in the order in which the files are run.
@@ -223,11 +213,7 @@ def check_new(texts: Mapping[Path, str]) -> None:
 
 
 def write_texts(texts: Mapping[Path, str]) -> list[Path]:
-    """Write the option files and return their paths.
-
-    Raises:
-        FileExistsError: One of the files already exists. In that case, nothing is written.
-    """
+    """Write the option files and return their paths. If one already exists, raise FileExistsError and write nothing."""
     check_new(texts)
     for path, text in texts.items():
         path.parent.mkdir(parents=True, exist_ok=True)

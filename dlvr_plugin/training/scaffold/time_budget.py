@@ -58,12 +58,9 @@ def fit_hours(make_texts: Texts, hours: float, root: Path) -> Size:
     """Choose the network size, batch size and iteration count so that training fits in the time budget.
 
     This picks the largest generator that this machine can train for enough iterations. Any remaining time is used to
-    increase the batch size, up to the memory limit, and then the number of iterations.
-
-    Args:
-        make_texts: Function that generates the option files for a ``Size``. The first two files are benchmarked.
-        hours: The time budget for both stages together.
-        root: The parent folder of ``experiments``. Nothing is written to it.
+    increase the batch size, up to the memory limit, and then the number of iterations. ``hours`` covers both stages
+    together, and the first two files of ``make_texts`` are benchmarked. ``root`` is the parent folder of
+    ``experiments``. Nothing is written to it.
 
     Raises:
         UserError: The clips cannot be used for training.
@@ -92,11 +89,7 @@ def fit_hours(make_texts: Texts, hours: float, root: Path) -> Size:
 
 
 def _measured(make_texts: Texts, size: Size, hours: float, root: Path) -> Size | None:
-    """Benchmark a training configuration and compute how many iterations fit in the time budget.
-
-    Returns:
-        A copy of ``size`` with the iteration count set, or None if the benchmark runs out of memory.
-    """
+    """Benchmark ``size``, and return a copy with the iterations that fit in ``hours``, or None if out of memory."""
     texts = make_texts(size)
 
     def measure() -> float:
@@ -120,13 +113,8 @@ def fit_length(
 ) -> Length:
     """Choose the batch, the validation and the number of fine-tuning iterations that fit in the time budget.
 
-    With the paper's method, only the loss network is trained during the first half of these iterations.
-
-    Args:
-        make_texts: Function that generates the option files for a ``Length``. The first file is benchmarked.
-        hours: The time budget.
-        root: The parent folder of ``experiments``. Nothing is written to it.
-        method: The chosen method. None is the paper's method for clips.
+    With the paper's method, only the loss network is trained during the first half of these iterations. A ``method`` of
+    None selects it for clips. The first file of ``make_texts`` is benchmarked. See ``fit_hours`` for ``root``.
 
     Raises:
         UserError: The clips cannot be used for training.
