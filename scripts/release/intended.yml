@@ -26,3 +26,6 @@
 - cases: ['restore/FixedNet/*']
   kinds: [exit code, files]
   changelog: supports networks of a fixed input size again
+- cases: ['options/*_mixed_losses.yml']
+  kinds: [weights]
+  changelog: a pixel weight of 50 instead of 10

@@ -15,7 +15,7 @@ _HEADLINE = {
     'edvr-s-paper': 'edvr-s-paper',
     'edvr-s-learned': 'edvr-s-learned',
     'Official weights': 'Official BasicVSR',
-    'LPIPS rival': 'Rival BasicVSR with LPIPS and our antialiasing terms',
+    'LPIPS rival': 'Rival BasicVSR with LPIPS',
     'basicvsr-paper': 'basicvsr-paper',
     'basicvsr-learned': 'basicvsr-learned',
 }
