@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../schema.json
-# The demo: restore the test video with the result of train_learned.yml.
+# The demo: restore the test clips with the result of train_learned.yml.
 name: demo_test_learned
 model_type: EDVRModel
 scale: 4

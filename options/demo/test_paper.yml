@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../schema.json
-# The demo: restore the test video with the result of train_paper.yml.
+# The demo: restore the test clips with the result of train_paper.yml.
 name: demo_test_paper
 model_type: EDVRModel
 scale: 4

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../schema.json
-# The demo: restore the test video with the starting model.
+# The demo: restore the test clips with the starting model.
 name: demo_test_pixel
 model_type: EDVRModel
 scale: 4
