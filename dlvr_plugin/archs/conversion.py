@@ -64,8 +64,7 @@ def _convert_tecogan_pytorch(path: Path) -> Converted:
         'upscale': 4 if 'srnet.conv_up.2.weight' in weights else 2,
         'degradation': degradation,
     }
-    _check(weights, expected_state(network), path, network)
-    return Converted(network, dict(weights))
+    return _checked(network, weights, path)
 
 
 def _convert_tecogan_tensorflow(path: Path) -> Converted:
@@ -78,7 +77,8 @@ def _convert_tecogan_tensorflow(path: Path) -> Converted:
     }
     weights = build_arch(network).state_dict()  # the upsampling kernels are constants and are not stored in the file
     names = {key: _tensorflow_name(key) for key in weights if not key.endswith('.kernels')}
-    _check(found, {name: _to_tensorflow(weights[key]) for key, name in names.items()}, path, network)
+    wanted = {name: _to_tensorflow(weights[key]) for key, name in names.items()}
+    check_weights(found, wanted, where=str(path), network='FRNet')
     weights |= {key: _from_tensorflow(found[name]) for key, name in names.items()}
     # The original flow network takes the previous frame first, and predicts the opposite direction in (y, x) order.
     first = weights['fnet.encoder1.0.weight']
@@ -140,7 +140,7 @@ def _convert_stfan(path: Path) -> Converted:
         raise CheckpointError(f'{path} is not an STFAN checkpoint: the key {key!r} is missing.')
     weights = weights_in(content, path, key)
     network = {'type': 'STFAN', 'num_feat': axis_size(weights, 'conv1_1.0.weight', 0, default=32)}
-    _check(weights, expected_state(network), path, network)
+    check_weights(weights, expected_state(network), where=str(path), network='STFAN')
     # These layers use BGR: the first reads three frames, the second reads one, and the last writes one.
     color_axes = {'kconv1_1.0.weight': 1, 'conv1_1.0.weight': 1, 'img_prd.0.weight': 0, 'img_prd.0.bias': 0}
     weights |= {key: _reverse_colors(weights[key], axis) for key, axis in color_axes.items()}
@@ -155,9 +155,7 @@ def _convert_edvr(path: Path) -> Converted:
     content = read_checkpoint(path)
     content = with_basicsr_names(content) or content
     weights = weights_in(content, path, 'params_ema' if 'params_ema' in content else 'params')
-    network = describe_edvr(weights)
-    _check(weights, expected_state(network), path, network)
-    return Converted(network, weights)
+    return _checked(describe_edvr(weights), weights, path)
 
 
 def _convert_mmagic(path: Path) -> Converted:
@@ -181,12 +179,12 @@ def _video_network_in(content: Mapping[str, Any], path: Path) -> Converted:
     weights = weights_in(content, path, key_to_restore_with(content, path))
     if (network := describe_video_network(weights)) is None:
         raise CheckpointError(f'{path} contains an unsupported network. Pass a checkpoint of {_IN_MMAGIC}.')
-    _check(weights, expected_state(network), path, network)
-    return Converted(network, weights)
+    return _checked(network, weights, path)
 
 
-def _check(found: Weights, wanted: Weights, path: Path, network: Network) -> None:
-    check_weights(found, wanted, where=str(path), network=network['type'])
+def _checked(network: Network, weights: Weights, path: Path) -> Converted:
+    check_weights(weights, expected_state(network), where=str(path), network=network['type'])
+    return Converted(network, dict(weights))
 
 
 def _convert_rrn(path: Path) -> Converted:
@@ -198,8 +196,7 @@ def _convert_rrn(path: Path) -> Converted:
         'num_block': count_blocks(weights, r'blocks\.(\d+)\.'),
         'value_range': 255,
     }
-    _check(weights, expected_state(network), path, network)
-    return Converted(network, dict(weights))
+    return _checked(network, weights, path)
 
 
 _KERAS_RRN = re.compile(

@@ -67,18 +67,18 @@ class DBN(nn.Module):
         self.num_in_ch = num_in_ch
         self.sigmoid = sigmoid
 
-        def add(name: str, conv: nn.Module, num_out_ch: int) -> None:
-            self.add_module(name, nn.Sequential(conv, nn.BatchNorm2d(num_out_ch, eps=norm_eps)))
+        def add(name: str, conv: nn.Conv2d | nn.ConvTranspose2d) -> None:
+            self.add_module(name, nn.Sequential(conv, nn.BatchNorm2d(conv.out_channels, eps=norm_eps)))
 
-        add('F0', nn.Conv2d(_NUM_FRAME * num_in_ch, num_feat, 5, 1, 2), num_feat)
+        add('F0', nn.Conv2d(_NUM_FRAME * num_in_ch, num_feat, 5, 1, 2))
         for name, kind, times_in, times_out in _BODY:
             channels = times_in * num_feat, times_out * num_feat
             if kind == _UP:
-                add(name, nn.ConvTranspose2d(*channels, 4, 2, 1), channels[1])
+                add(name, nn.ConvTranspose2d(*channels, 4, 2, 1))
             else:
-                add(name, nn.Conv2d(*channels, 3, 2 if kind == _DOWN else 1, 1), channels[1])
-        add('F6_1', nn.Conv2d(num_feat, _NUM_FRAME * num_in_ch, 3, 1, 1), _NUM_FRAME * num_in_ch)
-        add('F6_2', nn.Conv2d(_NUM_FRAME * num_in_ch, num_in_ch, 3, 1, 1), num_in_ch)
+                add(name, nn.Conv2d(*channels, 3, 2 if kind == _DOWN else 1, 1))
+        add('F6_1', nn.Conv2d(num_feat, _NUM_FRAME * num_in_ch, 3, 1, 1))
+        add('F6_2', nn.Conv2d(_NUM_FRAME * num_in_ch, num_in_ch, 3, 1, 1))
 
     def forward(self, window: Tensor) -> Tensor:
         """Restore the center frame of a five-frame window.
