@@ -71,19 +71,15 @@ class RaftFlow:
         check_size(image, _RAFT_MIN_SIDE, 'RAFT')
         height, width = image.shape[:2]
         flow = self.model(*(self._prepare(each) for each in (image, image2)))[-1]
-        top, left = (self._missing(side) // 2 for side in (height, width))
+        top, left = ((-side % _RAFT_STRIDE) // 2 for side in (height, width))
         return flow[0, :, top : top + height, left : left + width].permute(1, 2, 0).cpu().numpy()  # -> (h, w, 2)
 
     def _prepare(self, image: np.ndarray) -> Tensor:
         """Convert an image (h, w, 3) to (1, 3, H, W), RGB in [-1, 1], padded evenly to a multiple of the stride."""
         rgb = torch.from_numpy(np.ascontiguousarray(in_color(image)[..., ::-1])).to(self.device)
         frame = rgb.permute(2, 0, 1)[None].float() / 127.5 - 1
-        down, across = (self._missing(side) for side in image.shape[:2])
+        down, across = (-side % _RAFT_STRIDE for side in image.shape[:2])
         return F.pad(frame, (across // 2, across - across // 2, down // 2, down - down // 2), mode='replicate')
-
-    @staticmethod
-    def _missing(side: int) -> int:
-        return -side % _RAFT_STRIDE
 
 
 RAFT_WEIGHTS = WeightsSpec(

@@ -96,9 +96,7 @@ def crop_slices(size: tuple[int, ...], crop: Crop, crop_border: int) -> tuple[sl
         return slice(None), slice(None)
     slices = []
     for side in size[:2]:
-        kept = side - 2 * crop_border
-        if crop == 'tecogan':
-            kept = (side - 16) // 32 * 32
+        kept = (side - 16) // 32 * 32 if crop == 'tecogan' else side - 2 * crop_border
         if kept <= 0:
             raise TooSmallError(
                 f'Frame size {size[0]}x{size[1]} is too small for crop={crop!r} with crop_border {crop_border}.'

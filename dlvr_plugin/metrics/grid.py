@@ -5,7 +5,6 @@ phase differently. Differences between phases form a pattern that repeats every 
 at multiples of one frequency, whereas natural images have a smooth spectrum.
 """
 
-import functools
 from typing import Annotated
 
 import numpy as np
@@ -72,22 +71,16 @@ def _power(image: np.ndarray, crop_border: int) -> np.ndarray:
         )
     windows = np.lib.stride_tricks.sliding_window_view(inside, (_WINDOW, _WINDOW))[::_STRIDE, ::_STRIDE]
     windows = windows.reshape(-1, _WINDOW, _WINDOW)
-    hann = _hann()
+    cosine = np.cos(2 * np.pi * np.arange(_WINDOW) / _WINDOW)
+    line = ((1 - cosine) / 2).astype(np.float32)
+    hann = np.outer(line, line)  # limits spectral leakage to the adjacent frequency bins
     power = np.zeros((_WINDOW, _WINDOW))
     for start in range(0, len(windows), _WINDOWS_AT_ONCE):
         part = windows[start : start + _WINDOWS_AT_ONCE]
         part = part - (part * hann).sum((1, 2), keepdims=True) / hann.sum()  # keeps the mean out of the grid bins
         power += (np.abs(np.fft.fft2(part * hann)) ** 2).sum(0)
-    gain = 2 - 2 * np.cos(2 * np.pi * np.arange(_WINDOW) / _WINDOW)  # power response of a difference along one axis
+    gain = 2 - 2 * cosine  # power response of a difference along one axis
     return power / len(windows) * (gain[:, None] + gain)
-
-
-@functools.cache
-def _hann() -> np.ndarray:
-    """Return a 2D Hann window (64, 64), which limits spectral leakage to the adjacent frequency bins."""
-    phases = 2 * np.pi * np.arange(_WINDOW) / _WINDOW
-    line = ((1 - np.cos(phases)) / 2).astype(np.float32)
-    return np.outer(line, line)
 
 
 def _measure(restored: Frame, truth: Frame, context: MetricContext) -> float:

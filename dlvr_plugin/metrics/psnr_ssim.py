@@ -136,7 +136,7 @@ def ssim_of_batch(frames: Tensor, frames2: Tensor, *, crop_border: int = 8, colo
     x, y = (_prepare_batch(batch, crop_border, color_space, _WINDOW) for batch in (frames, frames2))
     # (4, B, C, H, W) -> (4 B C, 1, H, W) and back
     stack = torch.stack((x, y, x * y, x * x + y * y))
-    kernel = _gaussian_kernel().to(x.device)
+    kernel = torch.from_numpy(cv2.getGaussianKernel(_WINDOW, _SIGMA)[:, 0]).to(x.device)  # (11,), float64
     means = F.conv2d(F.conv2d(stack.flatten(0, 2).unsqueeze(1), kernel[None, None, :, None]), kernel[None, None, None])
     mean_x, mean_y, mean_product, mean_squares = means.squeeze(1).unflatten(0, stack.shape[:3])
     squares_of_means = mean_x.square() + mean_y.square()
@@ -157,12 +157,6 @@ def _prepare_batch(frames: Tensor, crop_border: int, color_space: ColorSpace, at
         return inside
     weights = torch.from_numpy(_Y_FROM_BGR[0]).to(frames.device)
     return (inside * weights[:, None, None]).sum(dim=1, keepdim=True) + _Y_OFFSET
-
-
-@functools.cache
-def _gaussian_kernel() -> Tensor:
-    """Return the 1D Gaussian window (11,) in float64."""
-    return torch.from_numpy(cv2.getGaussianKernel(_WINDOW, _SIGMA)[:, 0])
 
 
 def _for_basicsr(function: Callable[..., float], name: str) -> Callable[..., float]:

@@ -37,11 +37,9 @@ def vmaf(restored: Iterable[np.ndarray], ground_truth: Iterable[np.ndarray], *, 
     """
     ffmpeg = find_ffmpeg()
     with tempfile.TemporaryDirectory(prefix='dlvr_vmaf_') as folder:
-        sides = []
-        for name, frames in (('restored', restored), ('ground_truth', ground_truth)):
-            path = Path(folder) / f'{name}.bgr'
-            sides.append((path, *_write_raw(path, frames)))
-        (path, count, size), (path2, count2, size2) = sides
+        path, path2 = Path(folder, 'restored.bgr'), Path(folder, 'ground_truth.bgr')
+        count, size = _write_raw(path, restored)
+        count2, size2 = _write_raw(path2, ground_truth)
         if (count, size) != (count2, size2) or count < 2:
             raise InvalidValueError(
                 'VMAF requires two clips of the same length and size with at least two frames, got '
@@ -56,12 +54,14 @@ def vmaf(restored: Iterable[np.ndarray], ground_truth: Iterable[np.ndarray], *, 
         )
         command = [ffmpeg, '-hide_banner', '-loglevel', 'error', '-nostdin']
         command += [*raw, path.name, *raw, path2.name, '-lavfi', graph, '-f', 'null', '-']
-        result = subprocess.run(
-            command, cwd=folder, capture_output=True, encoding='utf-8', errors='replace', check=False
-        )
+        result = _run(command, cwd=folder)
         if result.returncode or not log.is_file():
             raise DataError(f'Failed to compute VMAF with {ffmpeg}: {result.stderr.strip()[-500:]}')
         return [float(frame['metrics']['vmaf']) for frame in json.loads(log.read_bytes())['frames']]
+
+
+def _run(command: list[str], cwd: str | None = None) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(command, cwd=cwd, capture_output=True, encoding='utf-8', errors='replace', check=False)
 
 
 def _write_raw(path: Path, frames: Iterable[np.ndarray]) -> tuple[int, tuple[int, ...]]:
@@ -81,10 +81,7 @@ def _write_raw(path: Path, frames: Iterable[np.ndarray]) -> tuple[int, tuple[int
 
 def ffmpeg_version() -> str:
     """Return the version of the ffmpeg binary used for VMAF."""
-    printed = subprocess.run(
-        [find_ffmpeg(), '-version'], capture_output=True, encoding='utf-8', errors='replace', check=False
-    ).stdout
-    return printed.split('version ')[-1].split(' ')[0]
+    return _run([find_ffmpeg(), '-version']).stdout.split('version ')[-1].split(' ')[0]
 
 
 @functools.cache
@@ -102,14 +99,7 @@ def find_ffmpeg() -> str:
     except (ImportError, RuntimeError):
         pass  # the package is optional and may be installed without its binary
     for candidate in filter(None, candidates):
-        filters = subprocess.run(
-            [candidate, '-hide_banner', '-filters'],
-            capture_output=True,
-            encoding='utf-8',
-            errors='replace',
-            check=False,
-        )
-        if 'libvmaf' in filters.stdout:
+        if 'libvmaf' in _run([candidate, '-hide_banner', '-filters']).stdout:
             return candidate
     raise DataError('VMAF requires an ffmpeg build with libvmaf, but none was found. Run pip install imageio-ffmpeg.')
 

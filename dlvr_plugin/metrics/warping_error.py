@@ -1,6 +1,7 @@
 """Warping error: the difference between consecutive frames after motion compensation."""
 
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Annotated, Any
 
 import numpy as np
@@ -187,10 +188,7 @@ def _motion_to(frame: Frame, estimate: Estimator, mask: WarpingMask) -> _Motion:
     """
     before = frame.previous
     assert before is not None
-
-    def compute() -> _Motion:
-        return _motion_between(before.image, frame.image, estimate, mask)
-
+    compute = partial(_motion_between, before.image, frame.image, estimate, mask)
     return frame.once((_motion_to, id(estimate), mask), compute, of_pair=True)
 
 
