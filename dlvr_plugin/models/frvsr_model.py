@@ -101,12 +101,8 @@ class FRVSRModel(VideoRecurrentModel):  # type: ignore[misc, valid-type]
             return output.frames
 
         net_g = self.get_bare_model(self.net_g)
-        hooks = [net_g.register_forward_pre_hook(ask, with_kwargs=True), net_g.register_forward_hook(keep)]
-        try:
+        with net_g.register_forward_pre_hook(ask, with_kwargs=True), net_g.register_forward_hook(keep):
             yield
-        finally:
-            for hook in hooks:
-                hook.remove()
 
     def _own_losses(self, output: Tensor) -> dict[str, Tensor]:
         """Compute the warping and ping-pong losses, store them for logging, and return them keyed by name."""

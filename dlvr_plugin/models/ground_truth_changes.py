@@ -5,6 +5,7 @@ channels. H x W is the frame size, and h x w the size of a crop or a low-quality
 """
 
 from collections.abc import Iterable, Iterator
+from itertools import product
 from typing import NamedTuple
 
 import torch
@@ -173,17 +174,15 @@ def _find_change(window: Window, frames: Tensor, lq: Tensor) -> Change | None:
 
 def _changes(expected: Tensor, frames: Tensor) -> Iterator[Change]:
     """Yield all supported transforms that map ``expected`` to ``frames``. Both are batches of clips."""
-    for order in _orders(expected.shape[1], frames.shape[1]):
-        for transposed in (False, True):
-            for flipped in _FLIPS:
-                change = Change(order, transposed, flipped)
-                clip = change.apply(expected, in_time=True)
-                if clip.shape == frames.shape:
-                    if torch.equal(clip, frames):
-                        yield change
-                elif clip.shape[-2] >= frames.shape[-2] and clip.shape[-1] >= frames.shape[-1]:
-                    for top, left in _places(clip, frames):
-                        yield change._replace(crop=(top, left, frames.shape[-2], frames.shape[-1]))
+    for order, transposed, flipped in product(_orders(expected.shape[1], frames.shape[1]), (False, True), _FLIPS):
+        change = Change(order, transposed, flipped)
+        clip = change.apply(expected, in_time=True)
+        if clip.shape == frames.shape:
+            if torch.equal(clip, frames):
+                yield change
+        elif clip.shape[-2] >= frames.shape[-2] and clip.shape[-1] >= frames.shape[-1]:
+            for top, left in _places(clip, frames):
+                yield change._replace(crop=(top, left, frames.shape[-2], frames.shape[-1]))
 
 
 def _orders(num_frame: int, num_taken: int) -> list[tuple[int, ...] | None]:

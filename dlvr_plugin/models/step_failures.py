@@ -89,10 +89,5 @@ def frames_of(model: Any, output: Any, shape: torch.Size) -> Tensor:
 
 
 def _explain_generator(model: Any, lq: Tensor, gt: Tensor) -> str | None:
-    return explain(
-        model.get_bare_model(model.net_g),
-        lq=lq,
-        gt=gt,
-        num_frame=model.num_frame,
-        generator_type=model.generator_type,
-    )
+    net = model.get_bare_model(model.net_g)
+    return explain(net, lq=lq, gt=gt, num_frame=model.num_frame, generator_type=model.generator_type)
