@@ -2,7 +2,7 @@
 
 import math
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import KW_ONLY, dataclass
 from itertools import pairwise
 
 import numpy as np
@@ -65,25 +65,21 @@ class MeasuredPart:
     frames: Mapping[str | None, Tensor]
 
 
+@dataclass(eq=False)
 class PartMeasures(Dataset[MeasuredPart]):
     """Dataset that computes the metrics for one chunk of frames per item, so DataLoader workers can run in parallel.
 
     The GPU metrics listed in ``device_metrics`` are deferred to ``measure_on_device``.
     """
 
-    def __init__(
-        self,
-        gt: ClipReader | None,
-        results: Mapping[str, ClipReader],
-        parts: Sequence[Part],
-        measurements: Mapping[str, Measurement],
-        *,
-        lq: ClipReader | None = None,
-        device_metrics: Container[str] = (),
-        nan: NanPolicy = 'error',
-    ) -> None:
-        self.gt, self.lq, self.results, self.parts, self.measurements = gt, lq, results, parts, measurements
-        self.device_metrics, self.nan = device_metrics, nan
+    gt: ClipReader | None
+    results: Mapping[str, ClipReader]
+    parts: Sequence[Part]
+    measurements: Mapping[str, Measurement]
+    _: KW_ONLY
+    lq: ClipReader | None = None
+    device_metrics: Container[str] = ()
+    nan: NanPolicy = 'error'
 
     def __len__(self) -> int:
         return len(self.parts)
@@ -123,14 +119,10 @@ class PartMeasures(Dataset[MeasuredPart]):
         return MeasuredPart(part, values, frames)
 
     def _measure_clip(self, method: str, metric: str, part: Part) -> list[float | None]:
-        restored, truth = (
-            self._read(clips, part, part.start) if clips else None for clips in (self.results[method], self.gt)
-        )
-        assert restored is not None
         found = measure_clip(
             self.measurements[metric],
-            restored,
-            truth,
+            self._read(self.results[method], part, part.start),
+            self._read(self.gt, part, part.start) if self.gt else None,
             nan=self.nan,
             named=lambda name: f'{method}: {name} of clip {part.clip}',
         )
@@ -186,17 +178,9 @@ def measure_frames(
     """
     wanted = {method: [measurements[name] for name in names] for method, names in metrics.items()}
     truth, lq = references
-    num_before = part.start - part.read_from
+    first, num_before = part.read_from, part.start - part.read_from
     for index, found in measure_methods(
-        truth,
-        restored,
-        wanted,
-        lq=lq,
-        clip=part.clip,
-        size=part.size,
-        first=part.read_from,
-        num_before=num_before,
-        nan=nan,
+        truth, restored, wanted, lq=lq, clip=part.clip, size=part.size, first=first, num_before=num_before, nan=nan
     ):
         for method, method_values in found.items():
             for metric, value in method_values.items():

@@ -174,9 +174,9 @@ def _restore(
             get_root_logger().warning(f'{problem} The metrics from this validation run are unreliable.')
         result = smooth(lq, result, is_first=first + offset == 0)
         truth = None if gt is None else tensor2img(gt)
-        number, count = (first + offset, num_frames) if clip else (index, num_frames)
+        number = first + offset if clip else index
         shown = lq[:, : 3 if lq.shape[1] >= 3 else 1]  # an input can have more channels, such as a noise map
-        yield RestoredFrame(clip, number, count, name, tensor2img(result), truth, tensor2img(shown), is_needed)
+        yield RestoredFrame(clip, number, num_frames, name, tensor2img(result), truth, tensor2img(shown), is_needed)
 
 
 def _restore_sample(model: BaseModel, dataset: Any, index: int, run: RunSample | None, where: str) -> Iterator[_Output]:

@@ -8,7 +8,6 @@ from typing import Any
 import torch
 from basicsr.models.base_model import BaseModel
 from basicsr.utils import get_root_logger
-from torch import nn
 
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.files import write_atomic
@@ -168,12 +167,10 @@ def _keep_best(
         is_comparable = best.get('metric') == wanted and math.isfinite(best['value'])  # as in _update_best
         if is_comparable and (best['value'] >= value if higher else best['value'] <= value):
             return
-    nets: list[nn.Module] = [model.net_g]
-    keys = ['params']
+    nets = {'params': model.net_g}
     if hasattr(model, 'net_g_ema'):
-        nets.append(model.net_g_ema)
-        keys.append('params_ema')
-    model.save_network(nets, 'net_g', _BEST, param_key=keys)
+        nets['params_ema'] = model.net_g_ema
+    model.save_network(list(nets.values()), 'net_g', _BEST, param_key=list(nets))
     content = {'metric': wanted, 'set': set_name, 'value': value, 'iter': current_iter}
     write_atomic(record, format_json(content).encode())
     get_root_logger().info(f'Best checkpoint by {wanted}: {value:.4f} @ {current_iter} iter, net_g_{_BEST}.pth.')
