@@ -84,11 +84,8 @@ class GivenOptions:
         Raises:
             OptionsError: An option that must stay fixed has changed. The message shows the old and new values.
         """
-        found = [
-            each
-            for each in find_differences(_options_in(state) or self.values, self.values)
-            if each.on_resume.rule == 'refused'
-        ]
+        differences = find_differences(_options_in(state) or self.values, self.values)
+        found = [each for each in differences if each.on_resume.rule == 'refused']
         if not found:
             return
         lines = [f'{self._document.place(each.key)}: {each}: {each.on_resume.note}.' for each in found]

@@ -34,10 +34,7 @@ class Problem:
 
 def dotted(key: KeyPath) -> str:
     """Format a key path in dotted notation, such as ``datasets.train.gt_size`` or ``betas[1]``."""
-    text = ''
-    for part in key:
-        text += f'[{part}]' if isinstance(part, int) else f'.{part}'
-    return text.removeprefix('.')
+    return ''.join(f'[{part}]' if isinstance(part, int) else f'.{part}' for part in key).removeprefix('.')
 
 
 def value_at(values: Any, key: KeyPath) -> Any:

@@ -9,12 +9,7 @@ from basicsr.models.lr_scheduler import CosineAnnealingRestartLR, MultiStepResta
 from torch.optim import Adam, AdamW
 
 from dlvr_plugin.core.declarations import NOT_EMPTY, NOT_NEGATIVE, OnResume, Range, Refused
-from dlvr_plugin.core.registries import (
-    ARCH_REGISTRY,
-    LOSS_REGISTRY,
-    METRIC_REGISTRY,
-    REGISTRIES,
-)
+from dlvr_plugin.core.registries import ARCH_REGISTRY, LOSS_REGISTRY, METRIC_REGISTRY, REGISTRIES
 from dlvr_plugin.core.typed_values import one_of
 from dlvr_plugin.ops.muon import Muon
 from dlvr_plugin.options.declare import BUILT, section_of
