@@ -258,9 +258,8 @@ def describe_loader_error(error: Exception) -> str:
 
 
 def _batches(
-    prefetcher: CPUPrefetcher | CUDAPrefetcher, first: dict[str, Any] | None
+    prefetcher: CPUPrefetcher | CUDAPrefetcher, batch: dict[str, Any] | None
 ) -> Generator[dict[str, Any], None, None]:
-    batch = first
     while batch is not None:
         yield batch
         batch = prefetcher.next()

@@ -76,8 +76,7 @@ class TrainingLoop:
         self.logger = get_root_logger()
         self.guards = training.guards
         self.guards.tb_logger, self.guards.stop_request = tb_logger, stop_request
-        samples_per_iter = training.order.samples_per_iter * self.opt['world_size']
-        self.progress = Progress(self.opt, self.position.current_iter, samples_per_iter, tb_logger)
+        self.progress = Progress(self.opt, self.position.current_iter, training.order.global_batch, tb_logger)
 
     def run(self) -> dict[str, Any] | None:
         """Run the training loop. Return None if it completes, or the training state to roll back to if it diverges."""

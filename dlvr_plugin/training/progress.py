@@ -4,7 +4,7 @@ import datetime
 import sys
 import time
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
@@ -41,21 +41,19 @@ class Progress:
             dynamic_ncols=True,
             disable=None if self._is_first_process else True,  # None disables the bar if there is no terminal
         )
-        self._redirect = logging_redirect_tqdm([get_root_logger()]) if not self._bar.disable else None
+        self._redirect = nullcontext() if self._bar.disable else logging_redirect_tqdm([get_root_logger()])
         self._num_iters, self._seconds, self._data_seconds = 0, 0.0, 0.0  # since the last log line
         self._run_iters, self._run_seconds, self._started = 0, 0.0, time.perf_counter()
         self._first_ended = self._started  # end of the first iteration, which may include compilation
         self._has_logged_eta = False
 
     def __enter__(self) -> 'Progress':
-        if self._redirect is not None:
-            self._redirect.__enter__()
+        self._redirect.__enter__()
         return self
 
     def __exit__(self, *error: Any) -> None:
         self._bar.close()
-        if self._redirect is not None:
-            self._redirect.__exit__(*error)
+        self._redirect.__exit__(*error)
 
     def start_iteration(self) -> None:
         """Start timing an iteration."""
@@ -128,12 +126,8 @@ class Progress:
                 lines.append(f'Best {name} on {set_name}: {best["val"]:.4f} at iteration {best["iter"]}')
         lines.append(f'Checkpoints: {opt["path"]["models"]}')
         if (network := Path(opt['path']['models'], 'net_g_latest.pth')).exists() and shows_next_steps():
-            words = [
-                '--model',
-                str(network),
-                *(word for name in opt.get('imports') or () for word in ('--import', name)),
-            ]
-            lines.append(f'Next: dlvr restore VIDEO {format_command(*words)}')
+            imports = [word for name in opt.get('imports') or () for word in ('--import', name)]
+            lines.append(f'Next: dlvr restore VIDEO {format_command("--model", str(network), *imports)}')
         get_root_logger().info('\n\t'.join(lines))
 
 

@@ -145,10 +145,8 @@ class Safeguards:
         self.stop_if_asked()  # a stop signal kills a worker that is still starting
         self.save_if_needed()
         # After saving, because a launcher kills all processes when the first one exits.
-        problem, done = (
-            next(filter(None, gather(failure and describe_loader_error(failure)))),
-            self.position.current_iter,
-        )
+        problem = next(filter(None, gather(failure and describe_loader_error(failure))))
+        done = self.position.current_iter
         saved = f' Progress was saved at iteration {done}. Resume with --auto_resume.' if done else ''
         raise DataError(f'{problem}{saved}') from failure
 

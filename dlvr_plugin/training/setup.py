@@ -14,11 +14,7 @@ from dlvr_plugin.options.error_context import naming_sections
 from dlvr_plugin.options.run_options import RunOptions
 from dlvr_plugin.training.first_step import take_first_step
 from dlvr_plugin.training.freezing import finish_freezing
-from dlvr_plugin.training.loaders import (
-    build_train_loader,
-    build_val_loaders,
-    prefetch,
-)
+from dlvr_plugin.training.loaders import build_train_loader, build_val_loaders, prefetch
 from dlvr_plugin.training.position import Position
 from dlvr_plugin.training.progress import check_wandb
 from dlvr_plugin.training.protocols import GivenOptions, networks_of

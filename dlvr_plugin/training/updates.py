@@ -230,8 +230,7 @@ class GuardedUpdates:
         gradients = _gradients(parameters)
         if (num_batches := len(self._asked[letter])) > 1:
             _divide(gradients, num_batches)
-        norm = total_norm(gradients)
-        self.grad_norms[letter] = norm
+        norm = self.grad_norms[letter] = total_norm(gradients)
         self._check(letter, norm, scaler)
         if max_norm is not None:
             clip_gradients(parameters, max_norm, norm)
