@@ -90,7 +90,8 @@ def _read_index(index: bytes, path: Path) -> Iterator[tuple[str, _Entry]]:
     first, value = next(table, (b'none', b''))
     if first:
         raise _FormatError('the header is missing')
-    num_shards, is_big_endian = _header(value)
+    header = dict(_fields(value))
+    num_shards, is_big_endian = _number(header, 1), _number(header, 2)
     if num_shards != 1 or is_big_endian:
         problem = 'uses big-endian byte order' if is_big_endian else f'is sharded into {num_shards} files'
         raise CheckpointError(
@@ -148,12 +149,6 @@ def _read_block(table: bytes, offset: int, size: int) -> Iterator[tuple[bytes, b
         key = key[:shared] + content[position : position + length]
         position += length + value_size
         yield key, content[position - value_size : position]
-
-
-def _header(message: bytes) -> tuple[int, bool]:
-    """Parse the header and return the number of data files and whether the data is big-endian."""
-    fields = dict(_fields(message))
-    return _number(fields, 1), bool(_number(fields, 2))
 
 
 def _entry(message: bytes) -> _Entry:
