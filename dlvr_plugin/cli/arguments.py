@@ -75,16 +75,16 @@ def add_video_flags(group: argparse._ActionsContainer) -> None:
 
 def read_video_flags(args: argparse.Namespace) -> VideoReading:
     """Convert the interlacing and HDR flags to a ``VideoReading``. Raise InvalidValueError if they conflict."""
-    if args.field_order == 'progressive' and (args.deinterlace or args.double_rate):
-        flag = '--double-rate' if args.double_rate else '--deinterlace'
+    flag = '--double-rate' if args.double_rate else '--deinterlace' if args.deinterlace else None
+    if args.field_order == 'progressive' and flag:
         raise InvalidValueError(f'--field-order progressive cannot be combined with {flag}. Remove one of the two.')
-    if args.field_order in ('tff', 'bff') and not (args.deinterlace or args.double_rate or args.inverse_telecine):
+    if args.field_order in ('tff', 'bff') and not (flag or args.inverse_telecine):
         raise InvalidValueError(
             f'--field-order {args.field_order} requires --deinterlace, --double-rate or --inverse-telecine.'
         )
-    if args.inverse_telecine and (args.deinterlace or args.double_rate):
+    if args.inverse_telecine and flag:
         raise InvalidValueError(
-            f'--inverse-telecine cannot be combined with {"--double-rate" if args.double_rate else "--deinterlace"}. '
+            f'--inverse-telecine cannot be combined with {flag}. '
             'Use --inverse-telecine for material that was shot on film, and the other flag for video cameras.'
         )
     return VideoReading(

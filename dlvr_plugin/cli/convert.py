@@ -62,13 +62,12 @@ def run(args: argparse.Namespace) -> None:
     content: dict[str, Any] = {'params': weights, DESCRIPTION: describe_network(options, 'net_g')}
     if 'path' in network:  # detected from its weights, and tools that use these names expect a plain state dict
         content, network = weights, {**network, 'path': str(args.target)}
-    if args.original == 'to-MMagic':
-        content = to_mmagic(weights, network['type'])
-    make_folder(args.target.parent)
-    write_atomic(args.target, stamp(checkpoint_bytes(content), '.pth'))
-    count = sum(value.numel() for value in weights.values())
     section = yaml.safe_dump({'network_g': network}, sort_keys=False)
     advice = f'Add this section to your option file:\n\n{section}'
     if args.original == 'to-MMagic':
+        content = to_mmagic(weights, network['type'])
         advice = f'Use it as the checkpoint or as load_from in an MMagic config for {network["type"]}.\n'
+    make_folder(args.target.parent)
+    write_atomic(args.target, stamp(checkpoint_bytes(content), '.pth'))
+    count = sum(value.numel() for value in weights.values())
     sys.stdout.write(f'{args.target}: {len(weights)} tensors, {count:,d} values. {advice}')

@@ -50,8 +50,7 @@ def _draw_tradeoff(args: argparse.Namespace) -> tuple[str, Figure]:
     if not folders:
         raise InvalidValueError('No evaluation was specified. Pass at least one output folder of dlvr evaluate.')
     evaluations = {folder: read_evaluation(folder) for folder in folders}
-    known = [set(evaluation['metrics']) for evaluation in evaluations.values()]
-    shared = set.intersection(*known)
+    shared = set.intersection(*(set(evaluation['metrics']) for evaluation in evaluations.values()))
     y_name = args.y or next((name for name in second_metrics() if name in shared and name != args.x), None)
     if y_name is None:
         raise DataError(

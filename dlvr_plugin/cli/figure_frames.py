@@ -34,6 +34,7 @@ from dlvr_plugin.tools.report.frame_figures import (
     draw_profiles,
     temporal_profile,
 )
+from dlvr_plugin.tools.report.table_formats import heading_of
 
 
 class _ClipSet:
@@ -44,8 +45,9 @@ class _ClipSet:
     up to a mod crop.
     """
 
-    def __init__(self, args: argparse.Namespace, evaluation: Evaluation | None) -> None:
+    def __init__(self, args: argparse.Namespace) -> None:
         self.clip: str = args.clip
+        self.evaluation = evaluation = read_evaluation(args.evaluation) if args.evaluation else None
         roots = _find_roots(args, evaluation)
         self.last = list(roots)[-1]
         self.input_scales = {}  # input label -> upscaling factor
@@ -142,13 +144,9 @@ def _find_roots(args: argparse.Namespace, evaluation: Evaluation | None) -> dict
     return {**roots, GROUND_TRUTH: gt_root} if gt_root else roots
 
 
-def _read_evaluation(args: argparse.Namespace) -> Evaluation | None:
-    return read_evaluation(args.evaluation) if args.evaluation else None
-
-
 def _draw_crops(args: argparse.Namespace) -> tuple[str, Figure]:
-    evaluation = _read_evaluation(args)
-    clips = _ClipSet(args, evaluation)
+    clips = _ClipSet(args)
+    evaluation = clips.evaluation
     clips.check_frame(args.frame)
     boxes = [Box(*numbers) for numbers in args.box]
     for box in boxes:
@@ -201,13 +199,11 @@ def _noted_metrics(evaluation: Evaluation) -> list[str]:
 
 
 def _label_metrics(evaluation: Evaluation) -> str:
-    entries = [evaluation['metrics'][metric] for metric in _noted_metrics(evaluation)]
-    return ' / '.join(entry['label'] + ('↑' if entry['direction'] == 'higher' else '↓') for entry in entries)
+    return ' / '.join(heading_of(evaluation['metrics'][metric]) for metric in _noted_metrics(evaluation))
 
 
 def _format_metrics(evaluation: Evaluation, clips: _ClipSet, frame: int) -> dict[str, str]:
     metrics = _noted_metrics(evaluation)
-    entries = [evaluation['metrics'][metric] for metric in metrics]
     notes = {}
     for name in clips.sources:
         if name == GROUND_TRUTH or name in clips.input_scales:
@@ -224,10 +220,10 @@ def _format_metrics(evaluation: Evaluation, clips: _ClipSet, frame: int) -> dict
                 f'Available clips: {", ".join(results)}.'
             )
         values = []
-        for metric, entry in zip(metrics, entries, strict=True):
+        for metric in metrics:
             per_frame = results[clips.clip]['frames'].get(metric, [])
             value = per_frame[frame] if frame < len(per_frame) else None
-            values.append('–' if value is None else f'{value:.{entry["decimals"]}f}')
+            values.append('–' if value is None else f'{value:.{evaluation["metrics"][metric]["decimals"]}f}')
         notes[name] = ' / '.join(values)
     for name, source in clips.sources.items():
         if name != GROUND_TRUTH or 'gt_root' in evaluation:
@@ -238,7 +234,7 @@ def _format_metrics(evaluation: Evaluation, clips: _ClipSet, frame: int) -> dict
 
 
 def _draw_profile(args: argparse.Namespace) -> tuple[str, Figure]:
-    clips = _ClipSet(args, _read_evaluation(args))
+    clips = _ClipSet(args)
     is_row = args.row is not None
     axis, position = ('row', args.row) if is_row else ('column', args.column)
     clips.check_position(f'--{axis}', position, 0 if is_row else 1)
@@ -257,7 +253,7 @@ def _draw_profile(args: argparse.Namespace) -> tuple[str, Figure]:
 
 
 def _draw_flow(args: argparse.Namespace) -> tuple[str, Figure]:
-    clips = _ClipSet(args, _read_evaluation(args))
+    clips = _ClipSet(args)
     if clips.last != GROUND_TRUTH:
         raise InvalidValueError(
             'dlvr figure flow requires ground truth, but the evaluation does not include any. '

@@ -70,15 +70,14 @@ def run(args: argparse.Namespace) -> int:
     check_least(args, 1, 'scale')
     if not args.source.exists():
         raise DataError(f'{args.source} does not exist.')
-    if args.source.is_file():
-        reject_videos(args.source)
-    if args.fix and args.source.is_file():
-        raise InvalidValueError(
-            '--fix requires an LMDB or a folder, not an option file. Pass the dataset path, and set --num-frame to '
-            'the value from the option file.'
-        )
     checks = SetChecks(args.jobs if args.jobs > 1 else 0)
     if args.source.is_file():
+        reject_videos(args.source)
+        if args.fix:
+            raise InvalidValueError(
+                '--fix requires an LMDB or a folder, not an option file. Pass the dataset path, and set --num-frame to '
+                'the value from the option file.'
+            )
         reject_unused(args, 'lq scale meta_info num_frame', 'the dataset settings are read from the option file')
         apply_patches()  # makes BasicSR's datasets report which files they cannot decode
         checks.check_options(args.source, args.imports)

@@ -361,11 +361,9 @@ def _check_kind_of_source(args: argparse.Namespace) -> None:
 
     if find_videos(args.source, args.without[args.source]):
         return
-    has_single_images = ClipStore(
-        args.source, subfolder=args.subfolder, without=args.without[args.source]
-    ).has_single_images
+    store = ClipStore(args.source, subfolder=args.subfolder, without=args.without[args.source])
     reject_unused(args, VIDEO_FLAGS, f'{args.source} contains frames, not videos')
-    if not has_single_images:
+    if not store.has_single_images:
         return
     if args.degradation == 'motion_blur':
         raise InvalidValueError(

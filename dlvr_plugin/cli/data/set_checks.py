@@ -113,9 +113,5 @@ def check_use(phase: str, dataset: dict[str, Any], store: ClipStore | None) -> I
             yield Finding('error', f'{phase}: clip {clip.name}', what, clip.name)
         gt_size = dataset.get('gt_size')
         if isinstance(gt_size, int) and clip.size is not None and min(clip.size) < gt_size:
-            yield Finding(
-                'error',
-                f'{phase}: clip {clip.name}',
-                f'is {clip.size} (h, w), smaller than gt_size {gt_size}',
-                clip.name,
-            )
+            what = f'is {clip.size} (h, w), smaller than gt_size {gt_size}'
+            yield Finding('error', f'{phase}: clip {clip.name}', what, clip.name)

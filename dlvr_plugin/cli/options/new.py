@@ -177,8 +177,7 @@ def suggest_command(gt: Path, lq: Path | None) -> str:
 def _scale_of_pairs(args: argparse.Namespace) -> int | None:
     """Return the ratio of the frame sizes, or None without usable pairs, which the datasets then report."""
     with suppress(UserError):
-        if args.lq is not None and (scale := _scale_of(args.gt, args.lq)):
-            return scale
+        return None if args.lq is None else _scale_of(args.gt, args.lq)
     return None
 
 

@@ -168,21 +168,14 @@ def describe_numbers(study: 'Study', half_width: float) -> list[str]:
 
     needed = answers_needed(half_width)
     lines = [f'A confidence interval of at most ±{100 * half_width:g}% requires {needed} valid answers.']
-    per_pair: Counter[tuple[int, str]] = Counter()
-    per_clip: Counter[tuple[int, str, str]] = Counter()
-    for comparison in study.comparisons:
+    asked = Counter(turn.comparison for participant in study.participants for turn in participant.turns)
+    per_clip: dict[tuple[int, str], Counter[str]] = {}
+    for index, comparison in enumerate(study.comparisons):
         if comparison.pair is not None:
-            per_pair[comparison.pair, comparison.mode] = per_clip[comparison.pair, comparison.mode, comparison.clip] = 0
-    for participant in study.participants:
-        for turn in participant.turns:
-            comparison = study.comparisons[turn.comparison]
-            if comparison.pair is not None:
-                per_pair[comparison.pair, comparison.mode] += 1
-                per_clip[comparison.pair, comparison.mode, comparison.clip] += 1
-    for (pair, mode), count in per_pair.items():
-        fewest = min(each for (index, clip_mode, _), each in per_clip.items() if (index, clip_mode) == (pair, mode))
+            per_clip.setdefault((comparison.pair, comparison.mode), Counter())[comparison.clip] += asked[index]
+    for (pair, mode), counts in per_clip.items():
         lines.append(
-            f'{":".join(study.pairs[pair])} ({mode}): {describe(count)} in total and '
-            f'{describe(fewest)} per clip, if all participants finish.'
+            f'{":".join(study.pairs[pair])} ({mode}): {describe(counts.total())} in total and '
+            f'{describe(min(counts.values()))} per clip, if all participants finish.'
         )
     return lines
