@@ -92,8 +92,7 @@ class AnswerStore:
         """Return a participant's consent status and number of answers."""
         with self._lock:
             consents = self._connection.execute('SELECT 1 FROM consents WHERE participant = ?', (participant,))
-            consented = consents.fetchone() is not None
-            return Progress(consented, self._count(participant))
+            return Progress(consents.fetchone() is not None, self._count(participant))
 
     def consent(self, participant: str, language: str) -> None:
         """Record a participant's consent, unless it is already recorded."""
@@ -158,16 +157,9 @@ class AnswerStore:
     @contextmanager
     def _transaction(self) -> Iterator[sqlite3.Connection]:
         """Context manager for an exclusive write transaction that is rolled back on error."""
-        with self._lock:
+        with self._lock, self._connection:
             self._connection.execute('BEGIN IMMEDIATE')
-            try:
-                yield self._connection
-                if self._connection.in_transaction:
-                    self._connection.execute('COMMIT')
-            except BaseException:
-                if self._connection.in_transaction:
-                    self._connection.execute('ROLLBACK')
-                raise
+            yield self._connection
 
 
 def _connect(path: Path) -> sqlite3.Connection:

@@ -1,6 +1,7 @@
 """Statistics for pairwise preferences, implemented as pure functions of vote counts."""
 
 import math
+from bisect import bisect_left
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -55,10 +56,8 @@ def answers_needed(half_width: float) -> int:
     low, high = 1, 2
     while widest_half(high) > half_width:
         low, high = high, 2 * high
-    while low < high:  # the width decreases with the count, apart from small steps between odd and even counts
-        middle = (low + high) // 2
-        low, high = (low, middle) if widest_half(middle) <= half_width else (middle + 1, high)
-    return low
+    # The width decreases with the count, apart from small steps between odd and even counts.
+    return bisect_left(range(high), True, lo=low, key=lambda count: widest_half(count) <= half_width)
 
 
 def widest_half(num_answers: int) -> float:

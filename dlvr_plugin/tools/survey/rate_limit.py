@@ -21,14 +21,11 @@ class RateLimit:
 
     def allows(self, name: str) -> bool:
         """Return True and consume a token if the client is within its rate limit."""
-        left = self._left(name)
+        left, since = self._buckets.get(name, (self.burst, 0.0))
+        left = min(self.burst, left + (self._clock() - since) * self.per_second)
         passes = left >= 1
         self._buckets[name] = (left - passes, self._clock())
         self._buckets.move_to_end(name)
         while len(self._buckets) > _MAX_BUCKETS:
             self._buckets.popitem(last=False)
         return passes
-
-    def _left(self, name: str) -> float:
-        left, since = self._buckets.get(name, (self.burst, 0.0))
-        return min(self.burst, left + (self._clock() - since) * self.per_second)

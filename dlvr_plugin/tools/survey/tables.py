@@ -34,9 +34,8 @@ _NONE = '–'
 
 def format_text(study: Study, tally: Tally) -> str:
     """Format the complete study results for the terminal."""
-    parts = [_format_group(group) for group in tally.groups]
-    parts += list(_format_scores(tally))
-    return '\n\n'.join([*parts, format_notes(study, tally)]) + '\n'
+    parts = [*map(_format_group, tally.groups), *_format_scores(tally), format_notes(study, tally)]
+    return '\n\n'.join(parts) + '\n'
 
 
 def format_markdown(study: Study, tally: Tally) -> str:
@@ -124,14 +123,12 @@ def _format_group(group: Group) -> str:
     for clip in (*group.clips, None):
         num_first, num_votes = group.count(clip)
         ties = group.no_difference.total() if clip is None else group.no_difference[clip]
-        shares = (
-            [f'{100 * part / num_votes:.1f}%' for part in (num_first, num_votes - num_first)]
-            if num_votes
-            else [_NONE] * 2
-        )
-        interval = _format_interval(exact_interval(num_first, num_votes)) if num_votes else _NONE
-        p_value = format_p_value(binomial_p_value(num_first, num_votes)) if num_votes else _NONE
-        rows.append([clip or _ALL, str(num_votes), str(ties), shares[0], interval, shares[1], p_value])
+        cells = [_NONE] * 4
+        if num_votes:
+            first, second = (f'{100 * part / num_votes:.1f}%' for part in (num_first, num_votes - num_first))
+            interval = _format_interval(exact_interval(num_first, num_votes))
+            cells = [first, interval, second, format_p_value(binomial_p_value(num_first, num_votes))]
+        rows.append([clip or _ALL, str(num_votes), str(ties), *cells])
     headers = ['clip', 'answers', 'no difference', group.pair[0], '95% interval', group.pair[1], 'p']
     lines = [title, format_table(headers, rows)]
     if (bootstrap := group.interval_of_participants()) is not None:

@@ -1,7 +1,7 @@
 """Vote counting for a user study: apply the exclusion rules and count how often each method was preferred."""
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
@@ -50,9 +50,12 @@ class Group:
 
     def questions(self) -> list[tuple[int, int]]:
         """Return the vote counts of the two methods as one ``(first, second)`` tuple per comparison."""
-        counts: dict[int, Counter[bool]] = {}
+        return self._count_by(lambda vote: vote.comparison)
+
+    def _count_by(self, key: Callable[[Vote], object]) -> list[tuple[int, int]]:
+        counts: dict[object, Counter[bool]] = {}
         for _, vote in self.votes:
-            counts.setdefault(vote.comparison, Counter())[vote.prefers_first] += 1
+            counts.setdefault(key(vote), Counter())[vote.prefers_first] += 1
         return [(count[True], count[False]) for count in counts.values()]
 
     def interval_of_participants(self) -> Interval | None:
@@ -64,16 +67,11 @@ class Group:
         Returns:
             The confidence interval, or None if there are fewer than two participants.
         """
-        totals: dict[str, list[int]] = {}
-        for _, vote in self.votes:
-            total = totals.setdefault(vote.participant, [0, 0])
-            total[0] += vote.prefers_first
-            total[1] += 1
-        if len(totals) < 2:
+        counts = np.array(self._count_by(lambda vote: vote.participant))
+        if len(counts) < 2:
             return None
-        counts = np.array(list(totals.values()))
         resampled = counts[np.random.default_rng(SEED).integers(0, len(counts), (DRAWS, len(counts)))].sum(1)
-        return Interval(*interval_of(resampled[:, 0] / resampled[:, 1]))
+        return Interval(*interval_of(resampled[:, 0] / resampled.sum(1)))
 
 
 @dataclass(frozen=True)
