@@ -144,10 +144,6 @@ class _Planner:
                 raise self._error(self._key_of(name), f'the name {name!r} is used twice. Rename or remove one of them.')
         self._slugs = choose_slugs(names, self._recorded)
 
-    def _report_ignored_seed(self, value: Any, key: KeyPath) -> None:
-        problem = f'manual_seed: {as_yaml(value)} has no effect. List the seeds under seeds instead.'
-        log_once(str(self._error(key, problem)))
-
     def _base(self, path: str, key: KeyPath) -> Document:
         """Load and cache a base option file. If loading fails, report the error at ``key`` in the sweep file."""
         if path not in self._bases:
@@ -195,7 +191,8 @@ class _Planner:
                 training.apply(value, document, at)
             given = value if into == ('manual_seed',) else None if into else (value or {}).get('manual_seed')
             if given not in (None, seed, '{seed}'):
-                self._report_ignored_seed(given, at)
+                problem = f'manual_seed: {as_yaml(given)} has no effect. List the seeds under seeds instead.'
+                log_once(str(self._error(at, problem)))
         self._keep_recorded_decay(case, training)
         name = f'{self._name}_{suffix}'
         training.set(('manual_seed',), seed, document.place(('seeds', self._seeds.index(seed))))

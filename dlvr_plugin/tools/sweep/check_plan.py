@@ -46,7 +46,8 @@ def check_plan(plan: Plan, names: Sequence[str], *, runs_here: bool = True) -> N
         for kind, options in (('training', planned.training), ('test', planned.test)):
             if options is None:
                 continue
-            shape = (kind, {**options.document.value, 'name': '', 'manual_seed': 0, **_path_of(kind, options)})
+            path = {} if kind == 'training' else {'path': {**options.find(('path',)), 'pretrain_network_g': ''}}
+            shape = (kind, {**options.document.value, 'name': '', 'manual_seed': 0, **path})
             if shape in checked:  # another seed of the same case, or a test that differs only in its weights
                 continue
             checked.append(shape)
@@ -87,10 +88,6 @@ def _check_lengths(plan: Plan, dataset: dict[str, Any]) -> None:
 def _open_ground_truth(dataset: dict[str, Any]) -> ComparedClips:
     root, clips = Path(dataset['dataroot_gt']).expanduser(), [str(name) for name in dataset.get('clips') or ()]
     return ComparedClips(root, allow_cut_videos=True, without=skip_restored(root, clips))
-
-
-def _path_of(kind: str, options: ChangedOptions) -> dict[str, Any]:
-    return {} if kind == 'training' else {'path': {**options.find(('path',)), 'pretrain_network_g': ''}}
 
 
 def _check_options(plan: Plan, options: ChangedOptions, *, is_train: bool, is_tried: bool) -> None:

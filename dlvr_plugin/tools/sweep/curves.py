@@ -111,9 +111,8 @@ def read_checkpoints(sweep: Sweep, cases: Sequence[Case]) -> dict[str, list[Eval
             }
             found[f'{case.title}@{iteration}'] = list(of_runs.values())
             names |= of_runs
-        last = {run.name: sweep.metrics_file(run) for run in runs if not shared and is_current(run, None)}
-        if last:
-            of_runs = {run: read_measured(file) for run, file in last.items()}
+        last = [run for run in runs if not shared and is_current(run, None)]
+        if of_runs := {run.name: read_measured(sweep.metrics_file(run)) for run in last}:
             found[case.title] = list(of_runs.values())
             names |= of_runs
     if names:

@@ -32,7 +32,8 @@ class LiveTable:
         if not self._is_terminal:
             for status in changed:
                 if status.state != 'waiting':
-                    self._out.write(f'{time.strftime("%H:%M:%S")} {_label(status)}: {_state_of(status)}\n')
+                    label = f'{status.case.name}, {status.run.seed_label}'
+                    self._out.write(f'{time.strftime("%H:%M:%S")} {label}: {_state_of(status)}\n')
             self._out.flush()
         elif changed or time.monotonic() > self._shown_at + _SECONDS_BETWEEN_TABLES:
             size = shutil.get_terminal_size()
@@ -58,13 +59,13 @@ class LiveTable:
     def _row(self, status: RunStatus) -> list[str]:
         total = int(status.run.options['train']['total_iter']) if status.run.trains else 0
         iteration, left, losses = '', '', ''
-        progress = read_progress(self._sweep.log_file(status.run)) if total and status.state != 'finished' else None
         if total and status.state == 'finished':
             iteration = f'{total}/{total}'
-        elif progress is not None:
+        elif total and (progress := read_progress(self._sweep.log_file(status.run))):
             iteration, losses = f'{progress.iteration}/{total}', progress.losses
             left = progress.left if status.state == 'running' and progress.iteration < total else ''
-        return [status.case.name, _seed(status), _state_of(status), iteration, left, losses]
+        seed = 'all' if status.run.is_shared else str(status.run.seed)
+        return [status.case.name, seed, _state_of(status), iteration, left, losses]
 
 
 def _state_of(status: RunStatus) -> str:
@@ -73,11 +74,3 @@ def _state_of(status: RunStatus) -> str:
     if status.state == 'skipped':
         return f'skipped: {status.activity}'
     return f'failed ({status.exit_code})' if status.state == 'failed' else status.state
-
-
-def _seed(status: RunStatus) -> str:
-    return 'all' if status.run.is_shared else str(status.run.seed)
-
-
-def _label(status: RunStatus) -> str:
-    return f'{status.case.name}, {status.run.seed_label}'

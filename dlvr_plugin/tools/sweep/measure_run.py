@@ -120,15 +120,13 @@ def _remove_results(folder: Path) -> None:
 def _evaluate(sweep: Sweep, case: Case, run: Run, iteration: int | None) -> Evaluation:
     section = dataset_options(sweep, run)
     measure, protocol = sweep.measure, Protocol(**sweep.measure.protocol)
-    device = (
-        torch.device('cuda') if test_options(sweep, run, iteration).get('num_gpu') != 0 and has_usable_gpu() else None
-    )
+    uses_gpu = test_options(sweep, run, iteration).get('num_gpu') != 0 and has_usable_gpu()
+    device = torch.device('cuda') if uses_gpu else None
     networks: dict[str, MetricNetwork] = {}
     for name in measure.metrics:
         networks |= load_network(protocol.specify(METRICS[name]), measure, protocol, str(device or 'cpu'))
-    allow_cut = bool(section.get('allow_cut_videos', False))
     restored = ComparedClips(results_folder(sweep, run, iteration) / 'visualization' / section['name'])
-    open_clips = partial(ComparedClips, allow_cut_videos=allow_cut)
+    open_clips = partial(ComparedClips, allow_cut_videos=bool(section.get('allow_cut_videos')))
     (gt,) = open_related(open_clips, [Path(section['dataroot_gt']).expanduser()], clips=restored.names)
     pair_clips([gt, restored])
     return EvaluationRun(

@@ -52,12 +52,12 @@ class RunProcess:
             if code is None:
                 return None
             self._child = None
-            if self._is_stopped or code != 0:
-                return STOPPED if self._is_stopped else code
-        elif self.waits_for_lock and time.monotonic() < self._lock_checked_at + _LOCK_POLL_SECONDS:
-            return STOPPED if self._is_stopped else None
+            if code != 0 and not self._is_stopped:
+                return code
         if self._is_stopped:
             return STOPPED
+        if self.waits_for_lock and time.monotonic() < self._lock_checked_at + _LOCK_POLL_SECONDS:
+            return None
         return self._advance()
 
     def _advance(self) -> int | None:

@@ -43,8 +43,7 @@ def estimate_mean(scores: Scores) -> Estimate:
     >>> estimate_mean(Scores(np.array([[25.0, 27.0], [24.0, 26.0]]), np.ones((2, 2))))
     Estimate(value=25.5, interval=(24.0, 27.0))
     """
-    seeds, clips = _all_of(scores)
-    value = float(_means(scores, seeds, clips)[0])
+    value = float(_means(scores, *_all_of(scores))[0])
     if not _has_interval(scores):
         return Estimate(value, None)
     return Estimate(value, _bounds(_means(scores, *_resample(scores))))

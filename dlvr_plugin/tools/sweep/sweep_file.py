@@ -134,12 +134,8 @@ def _find_contradictions(value: dict[str, Any]) -> list[Problem]:
         for name in {each for each in names if names.count(each) > 1}:
             problems.append(Problem((group, name), f'{group} has more than one entry named {name}.'))
     for name, case in (value.get('cases') or {}).items():
-        others = [key for key in ('base', 'options', 'test') if key in (case or {})]
-        if case and 'result_of' in case and others and others != ['test']:
-            problems.append(
-                Problem(
-                    ('cases', name, others[0]),
-                    'has no effect when result_of is set, because no model is trained. Remove one of the two keys.',
-                )
-            )
+        others = [key for key in ('base', 'options') if key in (case or {})]
+        if others and 'result_of' in case:
+            message = 'has no effect when result_of is set, because no model is trained. Remove one of the two keys.'
+            problems.append(Problem(('cases', name, others[0]), message))
     return problems
