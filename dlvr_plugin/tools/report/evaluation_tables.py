@@ -98,9 +98,7 @@ def _format_intervals(evaluation: Evaluation) -> list[str]:
     """Format the bootstrap confidence intervals of the mean scores as a table, returned as a list of lines."""
     rows, num_clips = [], len(evaluation['clips'])
     for method, entry in evaluation['methods'].items():
-        for drawn in ('frames', 'clips'):
-            if drawn == 'clips' and num_clips < MIN_CLIPS:
-                continue
+        for drawn in ('frames', 'clips') if num_clips >= MIN_CLIPS else ('frames',):
             cells = []
             for metric, description in evaluation['metrics'].items():
                 bounds: Sequence[float] | None = entry['intervals'][metric][drawn]  # type: ignore[literal-required]

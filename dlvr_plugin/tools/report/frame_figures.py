@@ -192,8 +192,7 @@ def draw_crops(
                 top += grid.crop_width * panel.aspect + _GAP
             names.append(add_text(figure, x, y, name))
             if notes:
-                note = notes.get(name, '')
-                seconds.append(add_text(figure, x, y + _SMALL_LINE, note, fontsize=SMALL_FONT_SIZE))
+                seconds.append(add_text(figure, x, y + _SMALL_LINE, notes.get(name, ''), fontsize=SMALL_FONT_SIZE))
         fit_texts(names, grid.crop_width)
         fit_texts(seconds, grid.crop_width)
     return figure
@@ -315,8 +314,7 @@ def draw_flow_maps(
             draw_edge(axes, '0.5', 0.5)
             mean = f'mean (tOF) {differences[name].mean():.3f}'
             add_text(figure, lefts[3] + width / 2, top + height + _TEXT_GAP, mean, fontsize=SMALL_FONT_SIZE)
-            label = add_text(figure, _MARGIN, top + height / 2, name, rotation=90, ha='left', va='center')
-            labels.append(label)
+            labels.append(add_text(figure, _MARGIN, top + height / 2, name, rotation=90, ha='left', va='center'))
             top += height + _TEXT_LINE
         fit_texts(labels, height)
         _draw_flow_legend(figure, top + _GAP, lefts[1] + width + _GAP / 2, max_length)

@@ -182,16 +182,14 @@ def _read_pictures(
 
 def _slug_all(names: Sequence[str]) -> list[str]:
     """Convert each name to a safe file name that is unique even on case-insensitive file systems."""
-    slugs: list[str] = []
-    taken: set[str] = set()
+    slugs: dict[str, str] = {}  # keyed by the lowercase slug
     for name in names:
         plain = re.sub(r'[^A-Za-z0-9._-]+', '-', name).strip('.-')[:_LONGEST_SLUG] or 'unnamed'
         slug, number = plain, 2
-        while slug.lower() in taken:
+        while slug.lower() in slugs:
             slug, number = f'{plain}-{number}', number + 1
-        taken.add(slug.lower())
-        slugs.append(slug)
-    return slugs
+        slugs[slug.lower()] = slug
+    return list(slugs.values())
 
 
 def encode_image(image: np.ndarray, image_format: ImageFormat, quality: int) -> bytes:

@@ -316,7 +316,7 @@ def measure_chunks(engine: Engine, source: FrameSource, scan: Scan) -> float | N
         The maximum difference on a 0-255 scale, or None if every scene fits in a single chunk.
     """
     options = engine.options
-    begin, end = max(zip(scan.scenes[:-1], scan.scenes[1:], strict=True), key=lambda scene: scene[1] - scene[0])
+    begin, end = max(pairwise(scan.scenes), key=lambda scene: scene[1] - scene[0])
     chunks = engine.chunks(options.chunk_frames, options.chunk_overlap)
     if len(chunks.starts(range(begin, end))) == 1:
         return None

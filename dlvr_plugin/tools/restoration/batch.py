@@ -346,11 +346,10 @@ def _why_done_earlier(job: VideoRestoration, model: LoadedModel, earlier: Path |
 
 def _why_done(job: VideoRestoration, model: LoadedModel) -> str:
     """Return the reason for skipping a job whose output is already complete, or an empty string if it is not."""
-    results = [target for target in job.targets if target is not None]
     marks = _marks_of_results(job)
     if marks == {_mark_of(job, model)}:
         return 'already done.'
-    if marks == {None} and not job.replaces and all(looks_restored(result, job, model) for result in results):
+    if marks == {None} and not job.replaces and all(looks_restored(each, job, model) for each in job.targets if each):
         return (
             'skipped, because its frame size and frame count suggest that an older version of dlvr already restored '
             'it. Move or rename it to restore the input again.'

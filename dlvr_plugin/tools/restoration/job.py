@@ -115,13 +115,10 @@ def result_size(
         rows, columns = (max(2, 2 * round(side / 2)) for side in _fit(given, source or encoded, options.target_size))
         return rows, columns
     height, width = given
-    if options.outscale in (None, engine.scale):
+    if (scale := options.outscale) is None or scale == engine.scale:
         return height * engine.scale, width * engine.scale
-    assert options.outscale is not None
     rows, columns = (1, 1) if encoded is None else size_multiples(encoded, options.video)
-    return rows * max(1, round(height * options.outscale / rows)), columns * max(
-        1, round(width * options.outscale / columns)
-    )
+    return rows * max(1, round(height * scale / rows)), columns * max(1, round(width * scale / columns))
 
 
 def needed_scale(source: FrameSource, options: RestoreOptions) -> float | None:

@@ -51,8 +51,7 @@ def check_targets(
     force = replaces or journal.is_finishing()
     if frames is not None and not source.is_picture:
         _check_frame_folder(frames, source)
-    files = [path for path in (video, frames if source.is_picture else None) if path is not None]
-    for path in files:
+    for path in filter(None, (video, frames if source.is_picture else None)):
         check_output(path, is_result, force=force, inputs=[source.path])
     if not force and frames is not None and earlier_frames(frames, source):
         raise earlier_output_error(frames)

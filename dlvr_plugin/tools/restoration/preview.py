@@ -147,9 +147,7 @@ def write_preview(
                     engine = _with_tiles(engine, source, shown, options)
                 if not _begin(folder / _DETAIL, source, engine, shown, options, num_frames):
                     older.add(folder / _DETAIL)
-                if (
-                    device == 'cpu' and not engine.onnx
-                ):  # after the detail, because choosing tiles takes a while on a CPU
+                if device == 'cpu' and not engine.onnx:  # after the detail, because choosing tiles is slow on a CPU
                     engine = _with_tiles(engine, source, shown, options)
             restored = _restore(engine, shown, options, size)
             before, after = _before_and_after(source, shown, restored, options)

@@ -27,13 +27,8 @@ def find_scenes(images: Iterable[np.ndarray], *, threshold: float) -> list[int]:
 
     Images are RGB (h, w, 3), uint8 or uint16. The threshold is passed to ``split_scenes``.
     """
-    borders: list[int] = []
-    count = 0
-    for _, index, _ in split_scenes(map(_to_bgr, images), threshold=threshold):
-        if index == 0:
-            borders.append(count)
-        count += 1
-    return [*borders, count]
+    is_first = [index == 0 for _, index, _ in split_scenes(map(_to_bgr, images), threshold=threshold)]
+    return [*np.flatnonzero(is_first).tolist(), len(is_first)]
 
 
 def _to_bgr(image: np.ndarray) -> np.ndarray:

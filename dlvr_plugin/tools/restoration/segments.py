@@ -39,13 +39,11 @@ def plan_segments(
     cuts, stop = scenes[1:-1], scenes[-1]
     borders = [0]
     while borders[-1] + 1.5 * length < stop:
-        borders.append(_next_border(borders[-1], scenes, cuts, length, starts))
-        if borders[-1] >= stop:
-            borders.pop()
+        if (border := _next_border(borders[-1], scenes, cuts, length, starts)) >= stop:
             break
-    borders.append(stop)
+        borders.append(border)
     segments: list[Segment] = []
-    for begin, end in pairwise(borders):
+    for begin, end in pairwise([*borders, stop]):
         is_new = not has_state or begin == 0 or begin in cuts
         chain = 0 if not segments else segments[-1].chain + int(is_new)
         segments.append(Segment(len(segments), begin, end, chain))
