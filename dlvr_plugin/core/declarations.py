@@ -254,7 +254,6 @@ def _check_without_pydantic(value: Any, annotation: Any, place: tuple[int, ...] 
         raise MismatchError(value, annotation, place, is_of_type=False)
     elif kind in (bool, int, float):
         is_of_type = isinstance(value, (int, kind)) and isinstance(value, bool) == (kind is bool)
-        if not is_of_type or not all(
-            value in each for each in (Range(), *markers_of(annotation)) if type(each) is Range
-        ):
+        ranges = (each for each in (Range(), *markers_of(annotation)) if type(each) is Range)
+        if not is_of_type or not all(value in each for each in ranges):
             raise MismatchError(value, annotation, place, is_of_type=is_of_type)

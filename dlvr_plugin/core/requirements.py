@@ -45,8 +45,6 @@ def explain_other_versions() -> str:
 def _requirements() -> dict[str, str]:
     """Return the requirements in ``setup.py`` by package name, or nothing if the plugin is not installed."""
     with suppress(metadata.PackageNotFoundError):
-        found = {
-            re.split(r'[^\w-]', each)[0]: each for each in metadata.requires('dlvr_plugin') or () if ';' not in each
-        }
-        return {name: text for name, text in found.items() if name in PACKAGES.values()}
+        named = ((re.split(r'[^\w-]', each)[0], each) for each in metadata.requires('dlvr_plugin') or ())
+        return {name: text for name, text in named if ';' not in text and name in PACKAGES.values()}
     return {}

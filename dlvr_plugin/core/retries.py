@@ -45,7 +45,6 @@ def _is_temporary(error: Exception) -> bool:
 def _choose_delay(error: Exception, default: float) -> float:
     requested = (getattr(error, 'headers', None) or {}).get('Retry-After', '').strip()
     with suppress(ValueError):
-        return max(
-            int(requested) if requested.isdecimal() else parsedate_to_datetime(requested).timestamp() - time(), 0
-        )
+        seconds = int(requested) if requested.isdecimal() else parsedate_to_datetime(requested).timestamp() - time()
+        return max(seconds, 0)
     return default

@@ -115,12 +115,12 @@ def choose_device(name: str | None, flag: str) -> str:
         raise InvalidValueError(f'{flag} must be cpu, cuda, cuda:N or mps, got {name!r}.')
     if name == 'mps' and not torch.backends.mps.is_available():
         raise InvalidValueError(f'{flag} mps is not available. MPS requires a Mac with an Apple GPU.')
-    if name.startswith('cuda') and int(match[1] or 0) >= (
-        count := torch.cuda.device_count() * torch.cuda.is_available()
-    ):
-        raise InvalidValueError(
-            f'{flag} {name} is not available: PyTorch found {count} GPU(s). {unused_gpu_problem()}'.strip()
-        )
-    if name.startswith('cuda') and (problem := _kernel_problem(int(match[1] or 0))):
-        raise InvalidValueError(f'{flag} {name} is not usable. {problem}')
+    if name.startswith('cuda'):
+        index, count = int(match[1] or 0), torch.cuda.device_count() * torch.cuda.is_available()
+        if index >= count:
+            raise InvalidValueError(
+                f'{flag} {name} is not available: PyTorch found {count} GPU(s). {unused_gpu_problem()}'.strip()
+            )
+        if problem := _kernel_problem(index):
+            raise InvalidValueError(f'{flag} {name} is not usable. {problem}')
     return name

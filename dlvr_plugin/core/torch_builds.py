@@ -44,12 +44,8 @@ class Build(NamedTuple):
     @property
     def pip_arguments(self) -> list[str]:
         """The arguments of ``pip install``."""
-        return [
-            'torch',
-            'torchvision',
-            '--index-url',
-            f'https://download.pytorch.org/whl/cu{self.cuda.replace(".", "")}',
-        ]
+        url = f'https://download.pytorch.org/whl/cu{self.cuda.replace(".", "")}'
+        return ['torch', 'torchvision', '--index-url', url]
 
 
 # Ordered by their latest PyTorch release. On Linux, PyPI's build has the limits of the first.
@@ -86,14 +82,14 @@ def fitting_build(cards: Sequence[Card]) -> Build | None:
 
 def describe_fix(cards: Sequence[Card]) -> str:
     """Return the commands that install the fitting build in this environment, or the reason why no build fits."""
-    if _is_jetson() and not fitting_build(cards):
-        return "On a Jetson, install NVIDIA's PyTorch build for your JetPack version."
     if build := fitting_build(cards):
         commands = [['pip', 'uninstall', '-y', 'torch', 'torchvision'], ['pip', 'install', *build.pip_arguments]]
         commands[:0] = [] if importlib.util.find_spec('pip') else [['ensurepip']]  # as in the environments of uv
         lines = [format_command(sys.executable, '-m', *words) for words in commands]
         hint = ' (in PowerShell, start each line with &)' * lines[0].startswith('"')
         return '\n  '.join([f'To install the CUDA {build.cuda} build, run{hint}:', *lines]) + '\n'
+    if _is_jetson():
+        return "On a Jetson, install NVIDIA's PyTorch build for your JetPack version."
     if build := fitting_build([card._replace(driver=None) for card in cards]):
         return (
             f'No supported PyTorch build runs on NVIDIA driver {cards[0].driver}. Update it to {build.driver} or later.'

@@ -13,7 +13,7 @@ import functools
 import math
 import types
 from collections.abc import Iterable, Mapping, Sequence
-from functools import reduce
+from contextlib import suppress
 from operator import getitem, or_
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Literal, Union, get_args, get_origin
@@ -87,10 +87,8 @@ def check_type(value: Any, annotation: Any, *, is_converted: bool = True) -> Any
         except ValidationError as error:
             problems = error.errors(include_url=False, include_context=False, include_input=False)
     if is_converted and isinstance(value, float) and value.is_integer() and not is_too_large(value):
-        try:
+        with suppress(MismatchError):
             return check_type(int(value), annotation)
-        except MismatchError:
-            pass
     places = [tuple(part for part in problem['loc'] if isinstance(part, int)) for problem in problems]
     place = max(places, key=len) if isinstance(value, _LIST_TYPES) else ()
     if place:
@@ -129,7 +127,7 @@ def _known(annotation: Any) -> Any:
     if origin is Annotated:
         return annotated(_known(arguments[0]), *arguments[1:])
     if origin in (Union, types.UnionType):
-        return reduce(or_, map(_known, arguments))
+        return functools.reduce(or_, map(_known, arguments))
     if origin is tuple and Ellipsis not in arguments:
         from annotated_types import Len
 

@@ -152,7 +152,6 @@ def _skip_importing(found: TracebackType | None) -> TracebackType | None:
 def _name_taken(error: Exception) -> str | None:
     """Return a message with both source locations if the error is a duplicate registration, or None otherwise."""
     frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
-    lines = [number for _, number in traceback.walk_tb(error.__traceback__)]
     if not isinstance(error, AssertionError) or not frames or frames[-1].f_code.co_name != '_do_register':
         return None
     registry, name = (frames[-1].f_locals.get(each) for each in ('self', 'name'))
@@ -160,11 +159,11 @@ def _name_taken(error: Exception) -> str | None:
     if name not in known:
         return None
     inside = frames[-1].f_globals['__name__'], *_REGISTRY_WRAPPERS
-    asking = [frame.f_globals.get('__name__') not in inside for frame in frames]
-    last = max(index for index, is_outside in enumerate(asking) if is_outside)
+    steps = traceback.walk_tb(error.__traceback__)
+    caller, line = [(frame, line) for frame, line in steps if frame.f_globals.get('__name__') not in inside][-1]
     return (
         f'the name {name} is already registered at {_place(known[name])}, and '
-        f'{frames[last].f_code.co_filename}:{lines[last]} registers it again. Rename one of the two. In a '
+        f'{caller.f_code.co_filename}:{line} registers it again. Rename one of the two. In a '
         'notebook, restart the kernel after you move a class.'
     )
 

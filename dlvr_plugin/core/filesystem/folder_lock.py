@@ -105,9 +105,7 @@ class FolderLock:
             if not is_mine:
                 time.sleep(_GRACE_SECONDS / 10)
         _held.add(self._descriptor)
-        if _HOLDER.fullmatch(
-            _read(self._descriptor)
-        ):  # a file of another program with this name is locked, but not changed
+        if _HOLDER.fullmatch(_read(self._descriptor)):  # another program's file of this name is locked, but not changed
             _write_holder(self._descriptor)
 
     def release(self) -> None:

@@ -86,11 +86,8 @@ class RunFolder:
 
 def _contains_results(folder: Path) -> bool:
     """Return True if any subfolder of a run's output folder contains a file other than a temporary file."""
-    subfolders = [path for path in folder.iterdir() if path.is_dir()]
-    files = (
-        path for subfolder in subfolders for path in subfolder.rglob('*') if path.is_symlink() or not path.is_dir()
-    )
-    return any(not path.name.endswith('.partial') for path in files)
+    paths = (path for subfolder in folder.iterdir() if subfolder.is_dir() for path in subfolder.rglob('*'))
+    return any(not path.name.endswith('.partial') for path in paths if path.is_symlink() or not path.is_dir())
 
 
 def _replace_folders(folders: Mapping[Path, Sequence[str]]) -> None:
