@@ -111,9 +111,7 @@ def find_clip_folders(root: Path, subfolder: str = '', without: Collection[Path]
     for depth in range(_DEEPEST):
         folders = sorted(posixpath.join(above, name) for above in folders for name in list_folders(root / above))
         folders = [name for name in folders if root / name not in without and (depth or not is_preview(root / name))]
-        if (
-            depth == 0 and folders and list_frames(root)
-        ):  # a dataset that was prepared inside its source is not part of it
+        if depth == 0 and folders and list_frames(root):  # a dataset prepared inside its source is not part of it
             folders = [name for name in folders if not os.path.isfile(root / name / DESCRIPTION)]
         clips = {}
         for folder in folders:

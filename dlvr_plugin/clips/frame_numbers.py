@@ -43,14 +43,9 @@ def find_gaps(names: Sequence[str]) -> list[Gap]:
     place = max(steps, key=lambda place: (len(steps[place]), place))
     step = max(1, min(last - first for _, first, last in steps[place]))
     return [
-        Gap(
-            range(first + step, last - step + 1, step),
-            ''.join(parts[:place]),
-            len(parts[place]),
-            ''.join(parts[place + 1 :]),
-        )
+        Gap(numbers, ''.join(parts[:place]), len(parts[place]), ''.join(parts[place + 1 :]))
         for parts, first, last in steps[place]
-        if last - first >= 2 * step
+        if (numbers := range(first + step, last - step + 1, step))
     ]
 
 

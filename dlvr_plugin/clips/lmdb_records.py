@@ -101,12 +101,11 @@ class LmdbFile:
 
     def __init__(self, root: Path) -> None:
         self.root = root
-        check_regular(root / 'data.mdb')
+        check_regular(file := root / 'data.mdb')
         try:
             self._env = open_environment(root)
         except lmdb.Error as error:
             raise DataError(f'{root} cannot be opened as an LMDB: {error}.') from error
-        file = root / 'data.mdb'
         if problem := find_cut(self._env, file):
             raise DataError(problem)
         self._records = RecordMap(file)
@@ -145,8 +144,7 @@ def open_lmdb(root: Path) -> LmdbFile:
         key = _identity_of(root)
     except OSError as error:
         raise DataError(f'{root} cannot be opened as an LMDB: {error.strerror}.') from error
-    opened = _open_files.get(key)
-    if opened is None:
+    if (opened := _open_files.get(key)) is None:
         opened = _open_files[key] = LmdbFile(root)
     return opened
 

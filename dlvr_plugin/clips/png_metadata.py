@@ -4,6 +4,7 @@ import io
 import zlib
 from functools import lru_cache
 from pathlib import Path
+from typing import Any
 
 import cv2
 import numpy as np
@@ -19,22 +20,21 @@ _ROUNDING = 1  # the tolerance between different sRGB profiles, in 8-bit levels
 
 def read_profile(path: Path) -> bytes | None:
     """Return the ICC profile of an image file, or None if it has no RGB profile."""
-    try:
-        with Image.open(path) as image:
-            profile: bytes | None = image.info.get('icc_profile')
-    except (OSError, ValueError, SyntaxError, Image.DecompressionBombError):  # the error is reported during decoding
-        return None
+    profile: bytes | None = _read_info(path, 'icc_profile')
     return profile if profile and profile[_SPACE] == b'RGB ' else None
 
 
 def read_software(path: Path) -> str | None:
     """Return the Software tag of a PNG file, or None if it has none."""
+    return found if isinstance(found := _read_info(path, _SOFTWARE), str) else None
+
+
+def _read_info(path: Path, key: str) -> Any:
     try:
         with Image.open(path) as image:
-            found = image.info.get(_SOFTWARE)
-    except (OSError, ValueError, SyntaxError, Image.DecompressionBombError):
+            return image.info.get(key)
+    except (OSError, ValueError, SyntaxError, Image.DecompressionBombError):  # the error is reported during decoding
         return None
-    return found if isinstance(found, str) else None
 
 
 def write_png(path: Path, image: np.ndarray, *, profile: bytes | None = None, software: str = '') -> None:
@@ -65,13 +65,8 @@ def to_srgb(image: np.ndarray, profile: bytes | None) -> np.ndarray:
 def _transform_of(profile: bytes) -> ImageCms.ImageCmsTransform | None:
     """Return the transform from an ICC profile to sRGB, or None if the profile is invalid or equivalent to sRGB."""
     try:
-        transform = ImageCms.buildTransform(
-            ImageCms.ImageCmsProfile(io.BytesIO(profile)),
-            ImageCms.createProfile('sRGB'),
-            'RGB',
-            'RGB',
-            ImageCms.Intent.RELATIVE_COLORIMETRIC,
-        )
+        source, target = ImageCms.ImageCmsProfile(io.BytesIO(profile)), ImageCms.createProfile('sRGB')
+        transform = ImageCms.buildTransform(source, target, 'RGB', 'RGB', ImageCms.Intent.RELATIVE_COLORIMETRIC)
     except (ImageCms.PyCMSError, OSError):
         return None
     levels = np.arange(0, 256, 17, dtype=np.uint8)

@@ -61,9 +61,8 @@ def open_related(
 
 def _inside(root: Path, paths: Sequence[Path]) -> list[Path]:
     """Return the existing paths that are under ``root``, directly or through a link, with ``root`` as their prefix."""
-    pairs = (
-        (locate(root), locate(path)) for locate in (Path.absolute, Path.resolve) for path in paths if path.exists()
-    )
+    existing = [path for path in paths if path.exists()]
+    pairs = ((locate(root), locate(path)) for locate in (Path.absolute, Path.resolve) for path in existing)
     below = {path.relative_to(top) for top, path in pairs if top in path.parents}
     return sorted(root / path for path in below if '..' not in path.parts)
 

@@ -213,7 +213,8 @@ class StoreWriter:
                 'resume, or pass --force to start over.'
             )
         if previous != dict(description):
-            self._clear()
+            for path in self.folder.iterdir():
+                remove_own(path)
             self._describe({**description, _ANY_SCRIPT: True, _STAMPED: True})
         self._sink = _LmdbSink(self.folder) if target.suffix == '.lmdb' else _FolderSink(self.folder)
         self._read_journal()
@@ -251,10 +252,6 @@ class StoreWriter:
     def goes_on(cls, target: Path, description: Mapping[str, Any]) -> bool:
         """Return True if an unfinished dataset with the same source and settings exists and can be resumed."""
         return cls._read_unfinished(partial_path(target)) == dict(description)
-
-    def _clear(self) -> None:
-        for path in self.folder.iterdir():
-            remove_own(path)
 
     def _read_journal(self) -> None:
         path = self.folder / _JOURNAL
@@ -354,8 +351,7 @@ class StoreWriter:
             DataError: A frame is missing.
         """
         self.flush()
-        missing = [key for key in keys if key not in self.records]
-        if missing:
+        if missing := [key for key in keys if key not in self.records]:
             raise DataError(f'{self.target}: {len(missing)} frames are missing, starting with {missing[0]}.')
         self._sink.keep_only(set(keys))
         records = [self.records[key][0] for key in sorted(keys, key=frame_order)]
