@@ -177,9 +177,8 @@ class ClipDataset(Dataset):
             lq_store = random.choice(self.lq_stores) if len(self.lq_stores) > 1 else self.lq_stores[0]
             lq_images = list(lq_store.read_frames(lq_store.clips[name], frames))
             check_scale(f'Clip {name}', lq_images[0], gt_images[0], self.scale)
-            lq = self._crop_all(
-                lq_images, [(row // self.scale, column // self.scale) for row, column in corners], lq_size
-            )
+            lq_corners = [(row // self.scale, column // self.scale) for row, column in corners]
+            lq = self._crop_all(lq_images, lq_corners, lq_size)
         else:
             lq = self._degrade(images, windows, corners)
         lq, gt = self._augment(lq, gt)
@@ -242,17 +241,9 @@ class ClipDataset(Dataset):
         top, left = random.randint(0, last_row) * self.scale, random.randint(0, last_column) * self.scale
         if len(frames) == 1 or len(set(frames)) > 1:
             return [(top, left)] * len(frames)
-        unit = self.scale if self.lq_stores else 1
-        rows, columns = (
-            draw_walk(
-                len(frames) - 1,
-                first,
-                largest_step=self.options.moving_first_frame_step,
-                last=last * self.scale,
-                unit=unit,
-            )
-            for first, last in ((top, last_row), (left, last_column))
-        )
+        step, unit = self.options.moving_first_frame_step, self.scale if self.lq_stores else 1
+        rows = draw_walk(len(frames) - 1, top, largest_step=step, last=last_row * self.scale, unit=unit)
+        columns = draw_walk(len(frames) - 1, left, largest_step=step, last=last_column * self.scale, unit=unit)
         return list(zip(rows, columns, strict=True))
 
     def _crop_all(self, images: list[np.ndarray], corners: list[tuple[int, int]], size: int) -> Tensor:

@@ -137,8 +137,7 @@ class ClipTestOptions:
     @classmethod
     def from_options(cls, opt: Mapping[str, Any], where: str) -> 'ClipTestOptions':
         """Parse and validate the options of a validation or test dataset, ignoring the data loader options."""
-        names = [item.name for item in fields(cls)]
-        given = {name: opt[name] for name in names if name in opt}
+        given = {item.name: opt[item.name] for item in fields(cls) if item.name in opt}
         for name in ('dataroot_gt', 'dataroot_lq'):  # Python callers may pass a Path
             given[name] = None if given.get(name) is None else str(given[name])
         if opt.get('phase') == 'train':

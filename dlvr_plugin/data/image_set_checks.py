@@ -46,9 +46,8 @@ class _Problems(Dataset[str]):
         except UserError as error:
             return str(error).partition(' Fix or remove the sample.')[0]
         # BasicSR compares LQ and GT sizes only when cropping, which is done only for training samples.
-        if 'gt' in sample and tuple(sample['gt'].shape[-2:]) != tuple(
-            self._scale * side for side in sample['lq'].shape[-2:]
-        ):
+        if 'gt' in sample:
             gt, lq = (tuple(sample[name].shape[-2:]) for name in ('gt', 'lq'))
-            return f'{name_sample(self._dataset, index)}: GT {gt} is not {self._scale} times LQ {lq} (h, w)'
+            if gt != tuple(self._scale * side for side in lq):
+                return f'{name_sample(self._dataset, index)}: GT {gt} is not {self._scale} times LQ {lq} (h, w)'
         return ''

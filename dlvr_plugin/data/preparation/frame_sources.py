@@ -89,7 +89,7 @@ class ClipFrames(Dataset[list[Item]]):
             if key.splitlines() != [key]:  # meta files have one line per frame
                 raise DataError(f'The name of {clip.frames[index]!r} in {self.store.root} has a line break. Rename it.')
             self._frames[key] = (clip, index)
-        of_files = [self._stamp(clip, index) for index in range(len(keys))]
+        of_files = [file_stamp(self.store.root / ('data.mdb' if self.store.is_lmdb else file)) for file in clip.frames]
         if isinstance(blur := self.processing.degradation, Degradation) and blur.radius:  # neighbors are averaged
             windows = (blur.window(index, len(keys)) for index in range(len(keys)))
             of_files = [short_digest(of_files[each] for each in window) for window in windows]
@@ -99,10 +99,6 @@ class ClipFrames(Dataset[list[Item]]):
             if length > 1:  # each output frame depends on the other frames in its run and on the clip length
                 stamps = [short_digest([f'{len(keys)} {" ".join(stamps)}'])] * len(run)
             self._stamps.update(zip(run, stamps, strict=True))
-
-    def _stamp(self, clip: Clip, index: int) -> str:
-        path = self.store.root / ('data.mdb' if self.store.is_lmdb else clip.frames[index])
-        return file_stamp(path)
 
     def _size(self, clip: Clip) -> tuple[int, int]:
         return clip.size or read_size(self.store.root / clip.frames[0])
@@ -182,11 +178,9 @@ def find_source(
         InvalidValueError: A video-only option is used with a source that is not a video.
     """
     if videos := find_videos(root, without):
-        taken = choose_scenes(
-            videos, clips, exclude_clips, root, are_split=scene_threshold > 0 or seconds_per_minute is not None
-        )
+        are_split = scene_threshold > 0 or seconds_per_minute is not None
         return VideoFrames(
-            taken,
+            choose_scenes(videos, clips, exclude_clips, root, are_split=are_split),
             processing,
             scene_threshold=scene_threshold,
             min_frames=min_frames,
@@ -204,9 +198,8 @@ def find_source(
     store = ClipStore(root, subfolder=subfolder, without=without)
     chosen = choose_clips(list(store.clips), clips, exclude_clips, root)
     if not store.is_lmdb and '/' in store.clips[chosen[0]].frames[0]:
-        log_once(
-            f'Including the subfolders of {root}: {list_below(root, [root / name for name in chosen])}.', logging.INFO
-        )
+        subfolders = [root / name for name in chosen]
+        log_once(f'Including the subfolders of {root}: {list_below(root, subfolders)}.', logging.INFO)
         if loose := [root / name for name in list_frames(root, set(without))]:
             log_once(f'Skipping the images next to the clip folders of {root}: {list_below(root, loose)}.')
     return ClipFrames(store, chosen, processing, lossy=lossy, in_ascii=in_ascii)
@@ -214,8 +207,7 @@ def find_source(
 
 def choose_clips(names: Sequence[str], clips: Sequence[str], exclude_clips: Sequence[str], root: Path) -> list[str]:
     """Return the selected clip names. Raise DataError if a name is unknown or no clip remains."""
-    unknown = [name for name in (*clips, *exclude_clips) if name not in names]
-    if unknown:
+    if unknown := [name for name in (*clips, *exclude_clips) if name not in names]:
         raise DataError(
             f'{root} has no clip named {unknown[0]}. Available clips: {", ".join(names[:20])}'
             f'{" ..." * (len(names) > 20)}'

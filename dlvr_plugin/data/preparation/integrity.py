@@ -6,7 +6,7 @@ import zlib
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from itertools import groupby
+from itertools import groupby, product
 from pathlib import Path
 from typing import Literal, TypeVar
 
@@ -78,14 +78,13 @@ def align_frames(gt: np.ndarray, lq: np.ndarray, scale: int) -> list[PatchAlignm
         # Filter at full resolution, so that the downscaled image for every shift is just a strided slice.
         weights = kernel.numpy()
         filtered[name] = cv2.sepFilter2D(gt_gray, -1, weights, weights, anchor=(-first, -first))
-    corners = _textured_corners(lq_gray)
-    found = (_align_patch(filtered, lq_gray, corner, scale) for corner in corners)
+    side = min(_PATCH, *(length // 2 - 2 * _REACH for length in lq_gray.shape))
+    found = (_align_patch(filtered, lq_gray, corner, side, scale) for corner in _textured_corners(lq_gray, side))
     return [alignment for alignment in found if alignment is not None]
 
 
-def _textured_corners(lq: np.ndarray) -> list[tuple[int, int]]:
+def _textured_corners(lq: np.ndarray, side: int) -> list[tuple[int, int]]:
     """Return the top-left corner of the most textured patch in each quadrant."""
-    side = min(_PATCH, *(length // 2 - 2 * _REACH for length in lq.shape))
     if side < 8:
         return []
     gradients = cv2.Sobel(lq, -1, 1, 0) ** 2 + cv2.Sobel(lq, -1, 0, 1) ** 2
@@ -100,20 +99,16 @@ def _textured_corners(lq: np.ndarray) -> list[tuple[int, int]]:
 
 
 def _align_patch(
-    filtered: dict[str, np.ndarray], lq: np.ndarray, corner: tuple[int, int], scale: int
+    filtered: dict[str, np.ndarray], lq: np.ndarray, corner: tuple[int, int], side: int, scale: int
 ) -> PatchAlignment | None:
-    side = min(_PATCH, *(length // 2 - 2 * _REACH for length in lq.shape))
     patch = lq[corner[0] : corner[0] + side, corner[1] : corner[1] + side]
     if patch.std() < 2:  # a flat patch matches any shift
         return None
-    reach = _REACH * scale
-    errors: dict[tuple[str, int, int], float] = {}
-    for name, image in filtered.items():
-        for down in range(-reach, reach + 1):
-            for right in range(-reach, reach + 1):
-                errors[name, down, right] = float(
-                    np.mean((_sample(image, corner, side, scale, down, right) - patch) ** 2)
-                )
+    shifts = range(-_REACH * scale, _REACH * scale + 1)
+    errors = {
+        (name, down, right): float(np.mean((_sample(filtered[name], corner, side, scale, down, right) - patch) ** 2))
+        for name, down, right in product(filtered, shifts, shifts)
+    }
     name, down, right = min(errors, key=lambda key: errors[key])
     unshifted = min(filtered, key=lambda kind: errors[kind, 0, 0])
     if errors[name, down, right] > _BETTER * errors[unshifted, 0, 0]:
@@ -283,9 +278,8 @@ def _check_frames(report: StoreReport, store: ClipStore, num_workers: int) -> No
         if frame.loss:
             losses[frame.clip] = (frame.loss, losses.get(frame.clip, ('', 0))[1] + 1)
     for clip, (loss, number) in losses.items():
-        report.add(
-            'error', f'{loss} in {number} of {len(store.clips[clip].frames)} frames. {store.how_to_convert}', clip
-        )
+        what = f'{loss} in {number} of {len(store.clips[clip].frames)} frames. {store.how_to_convert}'
+        report.add('error', what, clip)
 
 
 def _check_repeated(report: StoreReport) -> None:
@@ -298,9 +292,8 @@ def _check_repeated(report: StoreReport) -> None:
             if digest is not None and length > 1:
                 report.add('warning', f'frames {position} to {position + length - 1} are identical', name)
             position += length
-        twins = sorted({seen[digest] for digest in digests if digest is not None and digest in seen})
-        if twins:
-            report.add('warning', f'shares frames with clip {twins[0]}', name)
+        if twins := {seen[digest] for digest in digests if digest is not None and digest in seen}:
+            report.add('warning', f'shares frames with clip {min(twins)}', name)
         seen.update({digest: name for digest in digests if digest is not None})
 
 

@@ -78,13 +78,11 @@ class Processing:
         indices, and ``num_frames`` is the length of the whole clip.
         """
         degradation = self.degradation
-        if isinstance(degradation, StoredCopy):
-            images = [self._shrink(read(index)) for index in run]
-            return degradation(images, clip=clip, first=run.start, num_frames=num_frames)
-        if degradation is None:
-            return [self._shrink(read(index)) for index in run]
-        windows = (degradation.window(index, num_frames) for index in run)
-        return [degrade_images([self._shrink(read(each)) for each in window], degradation) for window in windows]
+        if isinstance(degradation, Degradation):
+            windows = (degradation.window(index, num_frames) for index in run)
+            return [degrade_images([self._shrink(read(each)) for each in window], degradation) for window in windows]
+        images = [self._shrink(read(index)) for index in run]
+        return images if degradation is None else degradation(images, clip=clip, first=run.start, num_frames=num_frames)
 
     def _shrink(self, image: np.ndarray) -> np.ndarray:
         return degrade_images([image], Degradation(scale=self.downscale)) if self.downscale > 1 else image

@@ -100,10 +100,8 @@ def _shape(limits: Limits, step: float, draw: Draw) -> Strengths:
     As in BasicSR, if the range includes 1, the initial value is equally likely to be below or above 1.
     """
     low, high = limits
-    if low < 1 < high:
-        start = draw.number((low, 1) if draw.chance(0.5) else (1, high))
-        return draw.walk(limits, step=step, start=start)
-    return draw.walk(limits, step=step)
+    start = draw.number((low, 1) if draw.chance(0.5) else (1, high)) if low < 1 < high else None
+    return draw.walk(limits, step=step, start=start)
 
 
 def _sinc(sizes: tuple[int, int], cutoff: Limits, draw: Draw) -> Sinc:
@@ -137,10 +135,6 @@ def _video(options: VideoOptions, draw: Draw) -> VideoCompression:
         qualities = {'h264': options.h264_crf, 'h265': options.h265_crf, 'vp9': options.vp9_crf}
         quality = draw.whole(qualities.get(codec, options.mpeg_quantizer))
     gop, b_frames = draw.whole(options.gop), draw.whole(options.b_frames)
-    return VideoCompression(
-        codec=codec,
-        quality=quality,
-        bits_per_pixel=bits_per_pixel,
-        gop=gop,
-        b_frames=0 if codec == 'vp9' else b_frames,
-    )
+    if codec == 'vp9':
+        b_frames = 0
+    return VideoCompression(codec=codec, quality=quality, bits_per_pixel=bits_per_pixel, gop=gop, b_frames=b_frames)

@@ -105,10 +105,8 @@ class Noise:
     def __call__(self, frames: Tensor, place: Place) -> Tensor:
         """Add noise to each frame and clamp the result to [0, 1]."""
         noisy = []
-        for index, (frame, strength) in enumerate(
-            zip(frames, _of_frames(self.strength, frames, place), strict=True), place.first
-        ):
-            generator = generator_of(self.seed, index)
+        for index, frame in enumerate(frames, place.first):
+            strength, generator = self.strength[index], generator_of(self.seed, index)
             if self.kind == 'gaussian':
                 noisy.append(add_gaussian_noise(frame, sigma=strength, is_grey=self.is_grey, generator=generator))
             else:

@@ -58,12 +58,7 @@ _MPEG2 = _Format(
 _FORMATS: dict[RealisticCodec, _Format] = {
     # The fastest preset with all features that shape typical H.264 artifacts: deblocking, CABAC, B-frames and weighted
     # prediction. 'ultrafast' has none of these.
-    'h264': _Format(
-        encoder='libx264',
-        decoder='h264',
-        worst=51,
-        options={'preset': 'veryfast'},
-    ),
+    'h264': _Format(encoder='libx264', decoder='h264', worst=51, options={'preset': 'veryfast'}),
     # 'superfast' with sample-adaptive offset (SAO) re-enabled, which is cheap and gives H.265 its typical smoothing.
     # 'cutree' must be off, because it makes x265 overrun its buffers and crash on frames up to 48 pixels wide.
     'h265': _Format(
