@@ -5,8 +5,6 @@ too low on average and up to 1.0 too low, and its 8-bit output for full-range 10
 (libswscale 9.5, compared with the formulas in float64).
 """
 
-from fractions import Fraction
-
 import cv2
 import numpy as np
 from av.filter import Graph
@@ -221,7 +219,7 @@ def find_chroma_location(frame: VideoFrame) -> str:
     weights = _read_plane(full.planes[1], 2).astype(np.float64) - (1 << 15)
     rows, columns = np.mgrid[: weights.shape[0], : weights.shape[1]]
     y, x = ((weights * at).sum() / weights.sum() for at in (rows, columns))
-    step_y, step_x = 1 << _halvings(frame.format.chroma_height(64)), 1 << _halvings(frame.format.chroma_width(64))
+    step_x, step_y = (1 << each for each in _halvings(frame))
     across = 0.5 if step_x == 1 else round(2 * (x - step_x * column)) / 2
     down = 0.5 if step_y == 1 else round(2 * (y - step_y * row)) / 2
     return _LOCATIONS.get((down, across), 'center')
@@ -237,22 +235,14 @@ class _Filters:
     def __call__(self, frame: VideoFrame, scale: str, pixel_format: str) -> VideoFrame:
         key = (frame.width, frame.height, frame.format.name, scale, pixel_format)
         if key != self._key:
-            self._key, self._graph = key, self._build(frame, scale, pixel_format)
+            graph, size = Graph(), f'video_size={frame.width}x{frame.height}'
+            graph.threads = 1
+            source = graph.add('buffer', f'{size}:pix_fmt={frame.format.name}:time_base=1/1000')
+            filters = graph.add('scale', scale), graph.add('format', pixel_format)
+            graph.link_nodes(source, *filters, graph.add('buffersink')).configure()
+            self._key, self._graph = key, graph
         self._graph.vpush(frame)
         return self._graph.vpull()
-
-    @staticmethod
-    def _build(frame: VideoFrame, scale: str, pixel_format: str) -> Graph:
-        graph = Graph()
-        graph.threads = 1
-        size = f'video_size={frame.width}x{frame.height}'
-        last = graph.add('buffer', f'{size}:pix_fmt={frame.format.name}:time_base={Fraction(1, 1000)}')
-        for name, arguments in (('scale', scale), ('format', pixel_format), ('buffersink', None)):
-            node = graph.add(name, arguments)
-            last.link_to(node)
-            last = node
-        graph.configure()
-        return graph
 
 
 def _is_little_endian(frame: VideoFrame) -> bool:
@@ -260,20 +250,20 @@ def _is_little_endian(frame: VideoFrame) -> bool:
 
 
 def _is_plain_yuv(frame: VideoFrame) -> bool:
-    format_ = frame.format
-    is_known = (_halvings(format_.chroma_width(64)), _halvings(format_.chroma_height(64))) in _FINE
-    return format_.name.startswith('yuv') and len(frame.planes) >= 3 and is_known and _is_little_endian(frame)
+    is_known = _halvings(frame) in _FINE
+    return frame.format.name.startswith('yuv') and len(frame.planes) >= 3 and is_known and _is_little_endian(frame)
 
 
 def _plain_format(frame: VideoFrame, depth: int) -> str:
     """Return the planar format that is equivalent to a frame's format, or 4:4:4 if there is no equivalent."""
-    halvings = _halvings(frame.format.chroma_width(64)), _halvings(frame.format.chroma_height(64))
-    base = _FINE.get(halvings, 'yuv444p16le').removesuffix('16le')
+    base = _FINE.get(_halvings(frame), 'yuv444p16le').removesuffix('16le')
     return base if depth <= 8 else f'{base}{depth}le'
 
 
-def _halvings(part_of_64: int) -> int:
-    return (64 // part_of_64).bit_length() - 1
+def _halvings(frame: VideoFrame) -> tuple[int, int]:
+    """Return the log2 chroma subsampling of the width and the height."""
+    across, down = 64 // frame.format.chroma_width(64), 64 // frame.format.chroma_height(64)
+    return across.bit_length() - 1, down.bit_length() - 1
 
 
 def _read_plane(plane: VideoPlane, num_bytes: int) -> np.ndarray:

@@ -213,9 +213,9 @@ def _wanted_frames(
     problem = find_end(path, container, stream, done)
     if not problem and done.damaged:
         problem = describe_damage(path, stream, done)
-    if problem and on_cut is None:
-        raise DataError(f'{problem}. {ALLOW_CUT}')
-    if problem and on_cut is not None:
+    if problem:
+        if on_cut is None:
+            raise DataError(f'{problem}. {ALLOW_CUT}')
         on_cut(problem)
 
 

@@ -348,9 +348,8 @@ class VideoWriter:
         stream.height, stream.width = self.size
         stream.pix_fmt = self.encoding.pixel_format
         stream.time_base = self.info.time_base
-        stream.codec_context.time_base = (
-            (1 / rate).limit_denominator(_MAX_TICKS) if self._is_numbered else self.info.time_base
-        )
+        tick = (1 / rate).limit_denominator(_MAX_TICKS) if self._is_numbered else self.info.time_base
+        stream.codec_context.time_base = tick
         stream.codec_context.thread_count = 0  # automatic
         if self.info.sample_aspect_ratio:
             stream.codec_context.sample_aspect_ratio = self.info.sample_aspect_ratio

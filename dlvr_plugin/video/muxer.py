@@ -7,8 +7,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from fractions import Fraction
-from itertools import chain, islice
+from itertools import chain, islice, pairwise
 from pathlib import Path
+from statistics import median_high
 from typing import IO, TYPE_CHECKING, NamedTuple
 
 import av
@@ -19,13 +20,7 @@ from av.video.stream import VideoStream
 
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.video.probe import VideoInfo, open_video
-from dlvr_plugin.video.streams import (
-    KeptStream,
-    Way,
-    copy_metadata,
-    copy_stream_facts,
-    is_picture,
-)
+from dlvr_plugin.video.streams import KeptStream, Way, copy_metadata, copy_stream_facts, is_picture
 from dlvr_plugin.video.timestamps import demux
 
 if TYPE_CHECKING:
@@ -224,11 +219,9 @@ class _Times:
                 raise DataError(f'{path} overlaps the previous segment. Restore this segment again.')
             coded += own
         self._shown = sorted(coded)
-        places = {pts: index for index, pts in enumerate(self._shown)}
-        self._early = max(index - places[pts] for index, pts in enumerate(coded))
-        self._places = places
-        gaps = sorted(after - before for before, after in zip(self._shown, self._shown[1:], strict=False))
-        self._usual = gaps[len(gaps) // 2] if gaps else 1
+        self._places = {pts: index for index, pts in enumerate(self._shown)}
+        self._early = max(index - self._places[pts] for index, pts in enumerate(coded))
+        self._usual = median_high([after - before for before, after in pairwise(self._shown)] or [1])
         self._last = contents.last_duration or self._usual
         self._coded_last = coded[-1]
         self.number = len(coded)

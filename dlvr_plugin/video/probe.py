@@ -3,7 +3,7 @@
 import re
 import struct
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from fractions import Fraction
 from pathlib import Path
@@ -271,7 +271,7 @@ def _describe(
 
 def _first_frame(path: Path, packets: Iterator[Packet], times: FrameTimes) -> tuple[VideoFrame, int]:
     """Return the first decodable frame and its timestamp."""
-    try:
+    with suppress(av.FFmpegError, OSError):
         for packet in packets:
             times.mark(packet)
             try:
@@ -280,8 +280,6 @@ def _first_frame(path: Path, packets: Iterator[Packet], times: FrameTimes) -> tu
                 continue
             if frames:
                 return frames[0], times.next(frames[0])
-    except (av.FFmpegError, OSError):
-        pass
     raise no_frame(path)
 
 

@@ -216,9 +216,8 @@ class VideoSource(FrameSource):
         if self.field_mode == 'telecine' or self._given_order == 'progressive':
             return
         evidence, order = self._interlacing
-        if (evidence or self._deinterlace) and looks_telecined(
-            self._probed, None if evidence == 'frame flags' else order
-        ):
+        assumed_order = None if evidence == 'frame flags' else order
+        if (evidence or self._deinterlace) and looks_telecined(self._probed, assumed_order):
             get_logger().warning(
                 f'{self.path} appears to be telecined film. Use --inverse-telecine to recover the original frames.'
             )

@@ -105,12 +105,8 @@ class EncodedText:
         text = self._source.decode2(packet)
         if text is not None:
             made = self._context.encode_subtitle(text)
-            made.pts, made.dts, made.duration, made.time_base = (
-                packet.pts,
-                packet.pts,
-                packet.duration,
-                packet.time_base,
-            )
+            made.pts = made.dts = packet.pts
+            made.duration, made.time_base = packet.duration, packet.time_base
             made.stream = self.stream
             yield made
 

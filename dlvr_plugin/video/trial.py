@@ -29,9 +29,7 @@ def find_colors(info: VideoInfo, out: Path, encoding: Encoding, size: tuple[int,
     """
     first = info_for_encoding(info, encoding)
     matrix = 'bt709' if first.matrix == 'gbr' else first.matrix
-    others = [
-        replace(first, matrix=each, is_full_range=False) for each in dict.fromkeys((matrix, 'bt709', 'smpte170m'))
-    ]
+    others = [replace(first, matrix=each, is_full_range=False) for each in (matrix, 'bt709', 'smpte170m')]
     if isinstance(encoding.quality, int | float):  # the user's quality may be too low to judge the colors
         encoding = replace(encoding, quality=check_quality(find_encoder(encoding.codec), None))
     errors: dict[VideoInfo, float] = {}
