@@ -191,10 +191,8 @@ class Engine:
         size = self.spec.padded(size[0]), self.spec.padded(size[1])
         if self.way == 'chunks' and (self.options.window or (tiles and not self.options.has_old_tiles)):
             return self._windows(tiles, blending_weights(tiles, size, overlap, self.scale) if tiles else [])
-        per_tile = partial(self._plain_restorer, is_tile=True)
-        restorer = (
-            Tiled(per_tile, tiles, size=size, overlap=overlap, scale=self.scale) if tiles else self._plain_restorer()
-        )
+        make = partial(self._plain_restorer, is_tile=bool(tiles))
+        restorer = Tiled(make, tiles, size=size, overlap=overlap, scale=self.scale) if tiles else make()
         return SkipRepeats(restorer) if self.way == 'frames' and self._skips_repeats else restorer
 
     def tiles(self, size: tuple[int, int], side: int, overlap: int) -> list[Tile]:

@@ -220,12 +220,8 @@ def find_layouts(step: OnnxStep, sizes: Sequence[Size]) -> dict[str, StateLayout
         sides = [
             pair for size, each in zip(sizes, tensors, strict=True) for pair in zip(size, each.shape[2:], strict=True)
         ]
-        times = max(1, sides[0][1] // sides[0][0])
-        fitting = (
-            divisor
-            for divisor in range(1, _LARGEST_DIVISOR + 1)
-            if all(-(-side * times // divisor) == found for side, found in sides)
-        )
+        times, divisors = max(1, sides[0][1] // sides[0][0]), range(1, _LARGEST_DIVISOR + 1)
+        fitting = (each for each in divisors if all(-(-side * times // each) == found for side, found in sides))
         if (divisor := next(fitting, None)) is None:
             raise CheckpointError(
                 f'Cannot export {step.spec.arch} to ONNX: the spatial size of the hidden state tensor {name} must be '

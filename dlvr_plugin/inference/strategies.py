@@ -88,11 +88,8 @@ class SlidingWindow(SceneRestorer):
 
     def restore(self, frames: Iterator[Tensor], part: ScenePart) -> Iterator[Tensor]:
         """Restore each frame in the given range from its temporal window (see ``SceneRestorer``)."""
-        if self._num_frame is None:
-            yield from map(self._run, frames)
-            return
-        for window in windows(frames, part, self._num_frame, self._padding):
-            yield self._run(window)
+        inputs = frames if self._num_frame is None else windows(frames, part, self._num_frame, self._padding)
+        yield from map(self._run, inputs)
 
 
 def window_frames(part: ScenePart, num_frame: int, padding: Padding) -> range:

@@ -83,10 +83,8 @@ def tiles_of(
 
 def blending_weights(tiles: Sequence[Tile], size: tuple[int, int], overlap: int, scale: int) -> list[Tensor]:
     """Return the weight mask of each restored tile. At every pixel of the frame, the masks sum to 1."""
-    masks, total = (
-        [weights_of(tile, size, overlap, scale) for tile in tiles],
-        torch.zeros(size[0] * scale, size[1] * scale),
-    )
+    masks = [weights_of(tile, size, overlap, scale) for tile in tiles]
+    total = torch.zeros(size[0] * scale, size[1] * scale)
     for tile, mask in zip(tiles, masks, strict=True):
         tile.crop(total, scale).add_(mask)
     return [mask.div_(tile.crop(total, scale)) for tile, mask in zip(tiles, masks, strict=True)]
