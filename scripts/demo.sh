@@ -102,6 +102,6 @@ results+=(longer=results/demo_test_longer/visualization/video)
 finish '[3/4] Restoring the test clips, also with the included edvr-s-learned'
 
 start evaluate -m dlvr_plugin.cli evaluate --gt $data/GT --out results/demo_video --jobs 1 --results "${results[@]}" \
-  --metrics lpips psnr ssim tof sharpness --missing leave-out ${lpips[@]+"${lpips[@]}"}
+  --metrics lpips psnr ssim tof sharpness --skip-frames 1 --missing leave-out ${lpips[@]+"${lpips[@]}"}
 finish '[4/4] Computing the metrics'
 "$PYTHON" scripts/demo_summary.py

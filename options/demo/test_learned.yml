@@ -31,7 +31,7 @@ path:
 val:
   save_img: true
   suffix: out
-  skip_frames: 2
+  skip_frames: 1
   metrics:
     psnr:
       type: calculate_psnr_fast

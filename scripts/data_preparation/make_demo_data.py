@@ -17,6 +17,7 @@ import numpy as np
 import torch
 
 from dlvr_plugin.cli.main import main as dlvr
+from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.filesystem.files import atomic_folder, write_atomic
@@ -38,7 +39,7 @@ SCENES = {
     'tulips': ('flowers4.png', 1, np.s_[:, :]),
 }
 TEST_MOTION = Motion(pan=(2.6, 1.1), rotation=0.1)
-TEST_FRAMES = 7  # the evaluation skips two at each end
+TEST_FRAMES, TEST_SIZE = 5, (384, 512)  # before halving; restoring them takes a fifth of the demo's time
 
 
 def halved(frames: Iterable[np.ndarray]) -> list[np.ndarray]:
@@ -63,14 +64,20 @@ def quartered(frames: list[np.ndarray]) -> list[np.ndarray]:
     return list(small.clamp(0, 1).mul(255).round().byte().permute(0, 2, 3, 1).contiguous().numpy())
 
 
+def write_missing(folder: Path, frames: list[np.ndarray]) -> None:
+    """Write a clip, unless its folder exists."""
+    if not folder.exists():
+        with atomic_folder(folder) as partial:
+            partial.rmdir()  # write_clip creates it
+            write_clip(partial, frames)
+
+
 def write_test_clip(root: Path, name: str, truth: list[np.ndarray]) -> None:
     """Write the ground truth and the bicubic upsampling of its input, unless they exist."""
-    bicubic = [cv2.resize(each, None, fx=4, fy=4, interpolation=cv2.INTER_CUBIC) for each in quartered(truth)]
-    for folder, frames in ((root / 'GT' / name, truth), (root / 'bicubic' / name, bicubic)):
-        if not folder.exists():
-            with atomic_folder(folder) as partial:
-                partial.rmdir()  # write_clip creates it
-                write_clip(partial, frames)
+    write_missing(root / 'GT' / name, truth)
+    stored = list(ClipReader(root / 'GT').read_frames(name))  # an existing clip can have another length and size
+    bicubic = [cv2.resize(each, None, fx=4, fy=4, interpolation=cv2.INTER_CUBIC) for each in quartered(stored)]
+    write_missing(root / 'bicubic' / name, bicubic)
 
 
 def write_cartoon(root: Path) -> None:
@@ -82,9 +89,8 @@ def write_cartoon(root: Path) -> None:
     with av.open(str(file)) as video:
         frames = islice(video.decode(video=0), *FRAMES)
         crops = [each.to_ndarray(format='rgb24', src_colorspace='ITU709')[REGION] for each in frames]
-    # An existing clip can be longer, and its bicubic version must have the same frames.
-    length = len(list((root / 'GT' / CARTOON).glob('*.png'))) or TEST_FRAMES
-    write_test_clip(root, CARTOON, halved(crops[(len(crops) - length) // 2 :][:length]))
+    first, top = (len(crops) - TEST_FRAMES) // 2, (len(crops[0]) - TEST_SIZE[0]) // 2
+    write_test_clip(root, CARTOON, halved(each[top : top + TEST_SIZE[0]] for each in crops[first:][:TEST_FRAMES]))
     if not (root / 'bunny.mp4').exists():
         # At the size of the test input, chroma subsampling would wash out the flowers.
         write_atomic(root / 'bunny.mp4', video_bytes(quartered([each[..., ::-1] for each in crops]), crf=1))
@@ -99,7 +105,7 @@ def write_scenes(root: Path) -> None:
         return
     for name, (file, factor, region) in SCENES.items():
         photo = cv2.resize(cv2.imread(str(folder / file)), None, fx=factor, fy=factor, interpolation=cv2.INTER_AREA)
-        frames = render_clip(photo[region][..., ::-1].copy(), TEST_MOTION, num_frames=TEST_FRAMES, size=(384, 512))
+        frames = render_clip(photo[region][..., ::-1].copy(), TEST_MOTION, num_frames=TEST_FRAMES, size=TEST_SIZE)
         write_test_clip(root, name, halved(frames))
 
 
