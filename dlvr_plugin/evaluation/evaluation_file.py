@@ -161,7 +161,7 @@ def check_method_names(names: Iterable[str]) -> None:
 def format_json(content: Any) -> str:
     """Serialize an evaluation or other data as JSON, with 1e999 for infinity and null for NaN."""
     text = json.dumps(_mark_non_finite(content), indent=1, allow_nan=False)
-    return text.replace(f'"{_INFINITY}"', '1e999') + '\n'
+    return text.replace(f'"{_INFINITY}"', '1e999').replace(f'"-{_INFINITY}"', '-1e999') + '\n'
 
 
 _INFINITY = '@infinity@'
@@ -174,7 +174,7 @@ def _mark_non_finite(value: Any) -> Any:
         return [_mark_non_finite(item) for item in value]
     if isinstance(value, float) and math.isnan(value):
         return None
-    return _INFINITY if isinstance(value, float) and math.isinf(value) else value
+    return '-' * (value < 0) + _INFINITY if isinstance(value, float) and math.isinf(value) else value
 
 
 def update_wording(text: str) -> str:

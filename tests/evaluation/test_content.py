@@ -1,6 +1,7 @@
 """Tests that results are identified by their content, and that changes during an evaluation are detected."""
 
 import io
+import json
 import os
 import re
 
@@ -127,3 +128,7 @@ def test_exif_rotation_is_consistent_between_evaluation_and_data_prep(folders):
     prepare_store(folders / 'turned', folders / 'turned.lmdb', processing=Processing(codec='png'))
     assert psnr_of(folders, 'turned') == pytest.approx(psnr_of(folders, 'turned.lmdb'))
     assert psnr_of(folders, 'turned') > 25
+
+
+def test_stored_infinities_keep_their_sign():
+    assert json.loads(format_json({'scores': [np.inf, -np.inf, np.nan]})) == {'scores': [np.inf, -np.inf, None]}
