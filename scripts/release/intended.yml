@@ -29,3 +29,6 @@
 - cases: ['options/*_mixed_losses.yml']
   kinds: [weights]
   changelog: a pixel weight of 50 instead of 10
+- cases: ['options/demo/test_*']
+  kinds: [scores]
+  changelog: skip one frame at each end
