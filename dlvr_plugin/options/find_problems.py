@@ -146,7 +146,7 @@ def _line(place: str) -> tuple[bool, int]:
 def _expand_home(opt: dict[str, Any]) -> None:
     """Expand a leading ``~`` in paths to the home folder, as BasicSR does."""
     datasets = opt['datasets'] if isinstance(opt.get('datasets'), dict) else {}
-    for section in (opt.get('path'), *datasets.values()):
+    for section in (opt.get('path', {}), *datasets.values()):
         for key, value in section.items() if isinstance(section, dict) else ():
             is_path = str(key).startswith(('dataroot_', 'pretrain_network', 'resume_state', 'meta_info'))
             if is_path and isinstance(value, str):
