@@ -146,10 +146,16 @@ def for_basicsr(
     options = [each for each in declared if each.name not in (*IMAGE_ARGUMENTS, *fixed)]
     signature = inspect.Signature([*images, *options])
     not_taken = set(IMAGE_ARGUMENTS) - set(taken)
+    is_temporal = any(each.name == 'previous_img' and each.default is each.empty for each in images)
 
     @functools.wraps(function)
     def measure(*images: Any, better: str | None = None, **options: Any) -> Any:
         given = {name: value for name, value in options.items() if name not in not_taken}
+        if is_temporal and not images and 'previous_img' not in given:  # as in BasicSR's own loop
+            raise TypeError(
+                f"{measure.__name__} requires previous_img, which only the plugin's validation passes. Remove the "
+                'metric from val.metrics, or unset DLVR_PATCHES.'
+            )
         return function(**signature.bind(*images, **given).arguments)
 
     measure.__name__ = measure.__qualname__ = name or function.__name__

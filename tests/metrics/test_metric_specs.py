@@ -103,3 +103,9 @@ def test_building_a_network_leaves_all_random_generators_alone(weights, monkeypa
     before = torch.get_rng_state()
     weights.build(random_weights=True)
     assert torch.equal(torch.get_rng_state(), before)
+
+
+def test_a_temporal_metric_explains_why_the_stock_validation_cannot_call_it():
+    image = np.zeros((32, 32, 3), np.uint8)
+    with pytest.raises(TypeError, match=r'calculate_tof requires previous_img.*Remove the metric from val\.metrics'):
+        calculate_metric({'img': image, 'img2': image}, {'type': 'calculate_tof'})
