@@ -1,0 +1,56 @@
+"""Generate an animation of foliage, faces and text in consecutive frames, with one column per model.
+
+The clip is 020 of REDS4 (Nah et al., CC BY 4.0), which the tests on whole clips download.
+"""
+
+import argparse
+import sys
+from pathlib import Path
+
+import numpy as np
+from animation import below_label, tracked_crops, write_animation
+
+from dlvr_plugin.basicsr_integration import apply_patches
+from dlvr_plugin.clips.clip_reader import ClipReader
+from dlvr_plugin.clips.images import line_up
+from dlvr_plugin.inference.engine import Engine, EngineOptions, to_image
+from dlvr_plugin.inference.loading import load_model
+from dlvr_plugin.inference.strategies import ScenePart
+from dlvr_plugin.ops.resize import bicubic_downsample
+from dlvr_plugin.weights.model_zoo import resolve_weights
+
+sys.path.append(str(Path(__file__).parents[1] / 'benchmarks' / 'quality'))
+from sheets import to_images, to_tensor
+from whole_clips import SETS
+
+FRAMES, CONTEXT = (86, 97), 2  # the outer frames are only input
+REGIONS = np.s_[40:120, 1090:1200], np.s_[240:320, 570:680], np.s_[65:145, 40:150]
+
+
+def restored(model: str, truth: np.ndarray) -> list[np.ndarray]:
+    """Restore the bicubic input of BGR frames with a named model or a checkpoint."""
+    low = to_images(bicubic_downsample(to_tensor(truth), 4))[..., ::-1].copy()
+    engine = Engine(load_model(resolve_weights(model)).generator, EngineOptions(device='cpu'))
+    frames = engine.restore(engine.restorer(low.shape[1:3]), low, ScenePart(0, len(low), 0, len(low)))
+    return [to_image(each)[..., ::-1] for each in frames]
+
+
+def main() -> None:
+    """Write the animation."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument('out', type=Path, help='the WebP file')
+    parser.add_argument('models', nargs='+', metavar='TITLE=MODEL', help='a model name or a checkpoint')
+    args = parser.parse_args()
+    apply_patches()
+    truth = np.stack(list(ClipReader(SETS['REDS'].source).read_frames('020', *FRAMES)))
+    clips = {title: restored(model, truth) for title, _, model in (each.partition('=') for each in args.models)}
+    inner, columns = slice(CONTEXT, -CONTEXT), []
+    for title, frames in {**clips, 'Ground truth': truth}.items():
+        rows = (tracked_crops(frames[inner], truth[inner], each) for each in REGIONS)
+        spaced = [np.pad(each, ((0, 0), (0, 4), (0, 0), (0, 0)), constant_values=255) for each in rows]
+        columns.append(below_label(title, np.concatenate(spaced, 1)))
+    write_animation(args.out, map(line_up, zip(*columns, strict=True)))
+
+
+if __name__ == '__main__':
+    main()
