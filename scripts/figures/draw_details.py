@@ -13,6 +13,7 @@ from animation import below_label, tracked_crops, write_animation
 from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.clips.images import line_up
+from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.inference.engine import Engine, EngineOptions, to_image
 from dlvr_plugin.inference.loading import load_model
 from dlvr_plugin.inference.strategies import ScenePart
@@ -23,6 +24,7 @@ sys.path.append(str(Path(__file__).parents[1] / 'benchmarks' / 'quality'))
 from sheets import to_images, to_tensor
 from whole_clips import SETS
 
+FIGURES = Path(__file__).resolve().parents[2] / 'docs/images'  # the only folder whose files are replaced
 FRAMES, CONTEXT = (86, 97), 2  # the outer frames are only input
 REGIONS = np.s_[40:120, 1090:1200], np.s_[240:320, 570:680], np.s_[65:145, 40:150]
 
@@ -41,6 +43,10 @@ def main() -> None:
     parser.add_argument('out', type=Path, help='the WebP file')
     parser.add_argument('models', nargs='+', metavar='TITLE=MODEL', help='a model name or a checkpoint')
     args = parser.parse_args()
+    if args.out.exists() and args.out.resolve().parent != FIGURES:
+        parser.error(f'{args.out} already exists. Choose another name.')
+    if untitled := [each for each in args.models if '=' not in each]:
+        parser.error(f'{untitled[0]} has no title. Write it as TITLE=MODEL.')
     apply_patches()
     truth = np.stack(list(ClipReader(SETS['REDS'].source).read_frames('020', *FRAMES)))
     clips = {title: restored(model, truth) for title, _, model in (each.partition('=') for each in args.models)}
@@ -53,4 +59,4 @@ def main() -> None:
 
 
 if __name__ == '__main__':
-    main()
+    sys.exit(exit_code_of(main))
