@@ -265,7 +265,7 @@ def _describe(
         has_alpha=has_alpha,
         peak_luminance=_peak_luminance(frame),
     )
-    _log_assumed_matrix(info)
+    _log_assumed_matrix(info, untagged)
     return info
 
 
@@ -350,15 +350,14 @@ def _peak_luminance(frame: VideoFrame) -> float:
     return min(peak, _PQ_PEAK)
 
 
-def _log_assumed_matrix(info: VideoInfo) -> None:
+def _log_assumed_matrix(info: VideoInfo, untagged: Untagged) -> None:
     if 'matrix' not in info.assumed or info.path in _logged_paths:
         return
     _logged_paths.add(info.path)
     kind = next(kind for kind, matrix in _UNTAGGED_MATRICES.items() if matrix == info.matrix)
-    get_logger().info(
-        f'{info.path} does not specify a color matrix. Assuming {kind.upper().replace("BT", "BT.")} based on its '
-        f'frame height of {info.size[0]} pixels.'
-    )
+    name = kind.upper().replace('BT', 'BT.')
+    reason = f' based on its frame height of {info.size[0]} pixels' if untagged == 'auto' else ''
+    get_logger().info(f'{info.path} does not specify a color matrix. Assuming {name}{reason}.')
 
 
 def _number_of(name: str, names: dict[int, str]) -> int:

@@ -115,6 +115,13 @@ def test_color_matrix_of_untagged_video_is_inferred_from_height(tmp_path, host_l
     assert other.matrix == 'bt2020nc'
 
 
+@pytest.mark.parametrize(('untagged', 'mentions_height'), [('auto', True), ('bt709', False)])
+def test_log_mentions_the_height_only_if_it_chose_the_matrix(tmp_path, host_log, untagged, mentions_height):
+    probe_video(make_video(tmp_path / 'a.mkv', pictures(2), tagged=False), untagged=untagged)
+    (line,) = [line for line in host_log if 'color matrix' in line]
+    assert ('frame height' in line) == mentions_height
+
+
 @pytest.mark.parametrize('turn', ['90', '180'])
 @pytest.mark.parametrize('mirror', [False, True])
 def test_rotation_and_flip_match_ffmpeg(tmp_path, turn, mirror):
