@@ -82,7 +82,7 @@ def add_parser(commands: Any) -> None:
         '--metrics',
         nargs='+',
         metavar='METRIC',
-        help=f'metrics to compute, from the list below (default: {" ".join(_DEFAULT_METRICS)}, or all no-reference '
+        help=f'metrics to compute, which --help lists (default: {" ".join(_DEFAULT_METRICS)}, or all no-reference '
         'metrics without --gt; temporal metrics are omitted for single images)',
     )
     parser.add_argument(
