@@ -1,4 +1,4 @@
-"""Finds NaN and infinity in a model's networks, which finite losses and gradients do not rule out.
+"""Finds NaN and infinity in a model's networks and optimizers, which finite losses and gradients do not rule out.
 
 A normalization layer updates its running statistics in the forward pass, even if the optimizer then skips the step.
 Training does not use them, so the losses recover while every later checkpoint is unusable.
@@ -11,14 +11,21 @@ import torch
 from torch import Tensor, nn
 
 _STATISTICS = ('running_mean', 'running_var')
+_MOMENTS = ('exp_avg', 'exp_avg_sq', 'square_avg', 'momentum_buffer')
 
 
 class FiniteTensors:
-    """Watches the tensors of a model that are finite at the start. Buffers such as masks may become infinite."""
+    """Watches the tensors of a model that are finite at the start. A buffer may become -inf, as a mask does.
+
+    Attributes:
+        corrupt_at_start: The name of a weight, running statistic or moment that was loaded corrupt, or None.
+    """
 
     def __init__(self, model: Any) -> None:
         self._model = model
-        self._exempt = set(self._not_finite())
+        found = dict(self._not_finite())
+        self._exempt = set(found)
+        self.corrupt_at_start = min((name for name, is_corrupt in found.items() if is_corrupt), default=None)
         self._statistics = [
             (module, key)
             for prefix, net in self._networks()
@@ -27,11 +34,6 @@ class FiniteTensors:
             if key in _STATISTICS and f'{name}.{key}' not in self._exempt
         ]
 
-    @property
-    def corrupt_at_start(self) -> str | None:
-        """The name of a running statistic that the loaded checkpoints have already supplied as NaN or infinite."""
-        return min((name for name in self._exempt if name.endswith(_STATISTICS)), default=None)
-
     def has_bad_statistics(self) -> Tensor:
         """Return a boolean scalar on the model's device, without waiting for that device."""
         found = (getattr(module, key) for module, key in self._statistics)
@@ -39,20 +41,33 @@ class FiniteTensors:
         return ~torch.cat([*values, torch.zeros(1, device=self._model.device)]).isfinite().all()
 
     def find_problem(self) -> str | None:
-        """Return the name of a parameter or saved buffer that has become NaN or infinite, or None."""
-        return next((name for name in self._not_finite() if name not in self._exempt), None)
+        """Return the name of a parameter, saved buffer or moment that has become NaN or infinite, or None."""
+        return next((name for name, _ in self._not_finite() if name not in self._exempt), None)
 
     def _networks(self) -> list[tuple[str, nn.Module]]:
         found = vars(self._model).items()
         return [(name, self._model.get_bare_model(each)) for name, each in found if isinstance(each, nn.Module)]
 
-    def _not_finite(self) -> Iterator[str]:
+    def _not_finite(self) -> Iterator[tuple[str, bool]]:
+        """Yield the name of each such tensor, and False if it can be a placeholder or a mask."""
         for prefix, net in self._networks():
             parameters = dict(net.named_parameters())
-            for name, value in net.state_dict().items():
-                is_plain = type(value) is Tensor and value.layout == torch.strided  # a lazy layer has no values yet
-                if not (is_plain and value.is_floating_point()):
-                    continue
-                may_be_mask = name not in parameters and not name.endswith(_STATISTICS)
-                if (value.float().isnan() if may_be_mask else ~value.float().isfinite()).any():
-                    yield f'{prefix}.{name}'
+            is_saved = prefix.startswith('net') or getattr(net, 'trains_itself', False)  # unlike a helper for logging
+            for name, value in _floats(net.state_dict()):
+                if name in parameters or name.endswith(_STATISTICS):
+                    if not value.isfinite().all():
+                        yield f'{prefix}.{name}', name not in parameters or bool(value.isnan().any())
+                elif is_saved and not (value < torch.inf).all():
+                    yield f'{prefix}.{name}', False
+        for index, optimizer in enumerate(getattr(self._model, 'optimizers', ())):
+            for state in getattr(optimizer, 'state', {}).values():
+                for name, value in _floats(state if isinstance(state, dict) else {}):
+                    if name in _MOMENTS and not value.isfinite().all():
+                        yield f'optimizers[{index}].{name}', True
+
+
+def _floats(tensors: dict[str, Any]) -> Iterator[tuple[str, Tensor]]:
+    for name, value in tensors.items():
+        is_plain = type(value) is Tensor and value.layout == torch.strided  # a lazy layer has no values yet
+        if is_plain and value.is_floating_point():
+            yield name, value.float()

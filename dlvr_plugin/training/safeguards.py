@@ -81,10 +81,12 @@ class Safeguards:
             scalers=self.precision.scalers,
         )
         if name := self.updates.tensors.corrupt_at_start:
+            kept = ' logger.keep_last removes none of them.' * bool(state and options.keep_last)
             self.logger.warning(
-                f'{name} is NaN or infinite in the loaded weights, so that network fails in evaluation mode. Start '
-                'from an earlier checkpoint.'
+                f'{name} is NaN or infinite in the loaded checkpoint, and will be in all later ones. Start from one of '
+                f'the earlier checkpoints.{kept}'
             )
+        self._keep_last = None if name and state else options.keep_last
         self.naming_operators = OperatorWatch(model).naming if model.opt.get('deterministic') else nullcontext
         model.run_state, self._saved_rates = self._run_state, self._rates()
 
@@ -191,7 +193,7 @@ class Safeguards:
     @contextmanager
     def validating(self) -> Iterator[None]:
         """Validate in float32, and save the run if the validation stops or fails."""
-        self.agree_on_tensors()  # val.keep_best saves the generator
+        self._check_tensors()  # val.keep_best saves the generator
         try:
             with self.precision.suspended(), self.naming_operators():
                 yield
@@ -233,8 +235,8 @@ class Safeguards:
         if opt['rank'] == 0:
             if last_spare:
                 remove_state(opt, last_spare)
-            if self.options.keep_last:
-                remove_old_states(opt, self.options.keep_last)
+            if self._keep_last:
+                remove_old_states(opt, self._keep_last)
         return result
 
     def save_if_needed(self, *, is_spare: bool = False) -> None:
@@ -262,7 +264,7 @@ class Safeguards:
     def _check_tensors(self) -> None:
         """Also cover the updates that bypass the guard, as with a model's own gradient scaler.
 
-        This does not wait for the other processes, because a failed validation or a custom model saves in only one.
+        This does not wait for the other processes, because a failed validation or a custom model may use only one.
         """
         if name := self.updates.tensors.find_problem():
             raise DivergenceError(f'{name} has become NaN or infinite')

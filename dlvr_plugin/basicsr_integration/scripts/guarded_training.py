@@ -127,8 +127,11 @@ class GuardedTraining:
         return save(epoch, current_iter)
 
     def _validate(self, loader: Any, current_iter: int, tb_logger: Any, save_img: bool = False) -> None:
-        with self._reporting_stops(), self._guards.validating():
-            validate(self._guards.model, loader, current_iter, tb_logger, save_img, self._guards.stop_request)
+        with self._reporting_stops():
+            if loader in self._val_loaders:  # a model may validate its own loader in only one process
+                self._guards.agree_on_tensors()
+            with self._guards.validating():
+                validate(self._guards.model, loader, current_iter, tb_logger, save_img, self._guards.stop_request)
         if loader in self._val_loaders[-1:]:
             self._guards.record_validation()
 

@@ -328,7 +328,7 @@ def _save_and_prune(
     save: Callable[..., Any], opt: dict[str, Any], keep: int, tensors: FiniteTensors, /, *args: Any, **kwargs: Any
 ) -> Any:
     result = save(*args, **kwargs)
-    if name := tensors.find_problem():
+    if name := tensors.find_problem() or (opt['path'].get('resume_state') and tensors.corrupt_at_start):
         get_logger().warning(f'{name} has become NaN or infinite, so logger.keep_last removes no earlier checkpoint.')
     else:
         remove_old_states(opt, keep)
