@@ -5,6 +5,7 @@ config requires features that a custom loop lacks, the plugin calls the loop onl
 and handles metrics and image saving itself.
 """
 
+from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -112,13 +113,14 @@ def _schedules_kept(model: Any) -> Iterator[None]:
     groups = [group for each in model.optimizers for group in each.param_groups]
     settings = [{key: group[key] for key in _SCHEDULED if key in group} for group in groups]
     schedulers: list[object] = list(model.schedulers)
-    for each in schedulers:  # SequentialLR and ChainedScheduler contain further schedulers
-        schedulers += [inner for inner in getattr(each, '_schedulers', ()) if inner not in schedulers]
-    states = [_copied(vars(each)) for each in schedulers]
+    for each in schedulers:  # SequentialLR and warm-up wrappers contain further schedulers
+        parts = [*vars(each).values(), *getattr(each, '_schedulers', ())]
+        schedulers += [inner for inner in parts if hasattr(inner, 'last_epoch') and inner not in schedulers]
+    states = [{'schedulers': list(model.schedulers)}, *(_copied(vars(each)) for each in schedulers)]
     try:
         yield
     finally:
-        places: list[Any] = [*groups, *map(vars, schedulers)]
+        places: list[Any] = [*groups, vars(model), *map(vars, schedulers)]
         for place, saved in zip(places, [*settings, *states], strict=True):
             if _is_same({key: place.get(key) for key in saved}, saved):
                 continue
@@ -130,13 +132,13 @@ def _schedules_kept(model: Any) -> Iterator[None]:
 
 def _copied(value: Any) -> Any:
     """Copy nested lists and dicts. Parameters, optimizers and functions must keep their identity."""
-    if type(value) is dict:
-        return {key: _copied(each) for key, each in value.items()}
+    if type(value) in (dict, Counter):  # MultiStepLR counts its milestones
+        return type(value)({key: _copied(each) for key, each in value.items()})
     return list(map(_copied, value)) if type(value) is list else value
 
 
 def _is_same(value: Any, copied: Any) -> bool:
-    if type(value) is type(copied) is dict:
+    if type(value) is type(copied) and type(value) in (dict, Counter):
         return value.keys() == copied.keys() and all(_is_same(each, copied[key]) for key, each in value.items())
     if type(value) is type(copied) is list:
         return len(value) == len(copied) and all(map(_is_same, value, copied))

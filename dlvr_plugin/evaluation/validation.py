@@ -47,6 +47,7 @@ from dlvr_plugin.options.validation_options import ValidationOptions
 
 _NUM_THREADS = min(4, os.cpu_count() or 1)
 _FEW_FRAMES = 2  # frames needed to check a whole-clip model: one evaluated frame and its predecessor
+_UPDATED = ('running_mean', 'running_var', 'num_batches_tracked', 'weight_u', 'weight_v')  # by batch and spectral norm
 
 
 def validate(
@@ -118,13 +119,16 @@ def try_validation(model: BaseModel, dataloader: DataLoader) -> None:
 def _training_unchanged(model: BaseModel) -> Iterator[None]:
     """Context manager that preserves the training state during validation.
 
-    The RNG states and the train/eval modes of the model and its networks are restored on exit. ``net_g`` is temporarily
+    The RNG states, the train/eval modes and the running statistics are restored on exit. ``net_g`` is temporarily
     unwrapped from DDP to avoid a deadlock when ranks process different numbers of samples.
     """
     is_train, model.is_train = model.is_train, False
     wrapped, model.net_g = model.net_g, model.get_bare_model(model.net_g)
     networks = [value for value in vars(model).values() if isinstance(value, nn.Module)]
     modes = [(module, module.training) for network in networks for module in network.modules()]
+    # A custom test() may run the generator in training mode.
+    buffers = (each for network in networks for name, each in network.named_buffers() if name.endswith(_UPDATED))
+    statistics = [(each, each.clone()) for each in buffers if is_train and not nn.parameter.is_lazy(each)]
     try:
         with random_states_kept():
             yield
@@ -132,6 +136,8 @@ def _training_unchanged(model: BaseModel) -> Iterator[None]:
         model.is_train, model.net_g = is_train, wrapped
         for module, mode in modes:
             module.training = mode
+        for buffer, saved in statistics:
+            buffer.data.copy_(saved)
 
 
 class _Pair(NamedTuple):

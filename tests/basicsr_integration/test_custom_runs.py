@@ -403,11 +403,19 @@ def test_workers_end_although_the_loop_is_still_referenced(entry_point, opt, mon
     assert set(multiprocessing.active_children()) <= before
 
 
-def test_weights_that_are_not_finite_replace_no_checkpoint(entry_point, opt, host_log):
-    opt['train']['total_iter'] = 4
+@pytest.mark.parametrize(
+    ('model', 'kinds', 'name'),
+    [
+        ('OwnStep', ['conv'], 'net_g.tail.bias'),
+        ('OwnStepWithClosure', ['conv'], 'exp_avg_sq'),
+        ('SRModel', ['overflows'], 'net_g.body.0.moving_var'),
+    ],
+)
+def test_tensors_that_are_not_finite_replace_no_checkpoint(entry_point, opt, host_log, model, kinds, name):
+    opt['train']['total_iter'], opt['network_g']['kinds'] = 4, kinds
     opt['logger'].update(save_checkpoint_freq=2, keep_last=1)
-    assert entry_point(opt | {'model_type': 'OwnStep'}) == 1
-    assert 'net_g.tail.bias' in host_log[-1]
+    assert entry_point(opt | {'model_type': model}) == 1
+    assert name in host_log[-1]
     assert sorted(each.name for each in Path('experiments').rglob('*[0-9t].*[he]')) == ['2.state', 'net_g_2.pth']
 
 
@@ -418,6 +426,35 @@ def test_corrupt_statistics_of_an_earlier_run_only_cause_a_warning(entry_point, 
     torch.save({'params': weights}, 'start.pth')
     assert entry_point(opt | {'path': {'pretrain_network_g': 'start.pth'}}) == 0
     assert sum('net_g.body.0.running_var is NaN' in line for line in host_log) == 1
+
+
+def test_run_that_resumes_from_corrupt_statistics_keeps_the_earlier_checkpoints(entry_point, opt, host_log):
+    opt['network_g']['kinds'] = ['batch']
+    opt['logger'].update(save_checkpoint_freq=1, keep_last=2)
+    assert entry_point(opt) == 0
+    content = torch.load(file := 'experiments/tiny/models/net_g_2.pth')
+    content['params']['body.0.running_var'][0] = float('inf')
+    torch.save(content, file)
+    assert extend(entry_point, opt, without=['networks']) == 0
+    assert all(Path(state_file(each)).exists() for each in (1, 2, 3))
+    assert any('keep_last removes none' in line for line in host_log)
+
+
+def test_nan_in_a_helper_that_is_not_saved_is_ignored(entry_point, opt):
+    assert entry_point(opt | {'model_type': 'KeepsLastTerm'}) == 0
+    assert Path(state_file(2)).exists()
+
+
+def test_validation_in_training_mode_keeps_the_running_statistics(entry_point, opt, clip_root):
+    opt['model_type'], opt['network_g']['kinds'] = 'TestsInTrainingMode', ['batch', 'spectral']
+    assert entry_point(opt) == 0
+    unvalidated = weights_in(Path())
+    shutil.rmtree('experiments')
+    data = {'type': 'ClipTestDataset', 'dataroot_gt': str(clip_root / 'GT'), 'degradation': 'BI', 'num_frame': 1}
+    opt['datasets']['val'] = {'name': 'clips', **data}
+    opt['val'] = {'val_freq': 1, 'save_img': False, 'metrics': {'psnr': {'type': 'calculate_psnr', 'crop_border': 0}}}
+    assert entry_point(opt) == 0
+    assert_equal(weights_in(Path()), unvalidated)
 
 
 def test_attribute_of_a_module_is_not_mistaken_for_an_option(entry_point, opt, host_log):
@@ -445,6 +482,18 @@ def test_custom_loop_keeps_the_mode_of_its_optimizer():
     with _schedules_kept(SimpleNamespace(optimizers=[SimpleNamespace(param_groups=[group])], schedulers=[], opt={})):
         group.update(lr=2, train_mode=False)
     assert group == {'lr': 1, 'train_mode': False}
+
+
+@pytest.mark.filterwarnings('ignore:Detected call')
+def test_custom_loop_changes_no_wrapped_scheduler_milestone_or_list_of_schedulers():
+    optimizer = torch.optim.SGD([torch.zeros(1)], 1.0)
+    inner = torch.optim.lr_scheduler.MultiStepLR(optimizer, [1])
+    model = SimpleNamespace(optimizers=[optimizer], schedulers=[outer := SimpleNamespace(after=inner)], opt={})
+    with _schedules_kept(model):
+        inner.step()
+        inner.milestones[5] += 1
+        model.schedulers[0] = None
+    assert (inner.last_epoch, inner.milestones, model.schedulers) == (0, {1: 1}, [outer])
 
 
 @pytest.mark.parametrize('model', ['PassesMore', 'Unfreezes', 'CountsSteps'])

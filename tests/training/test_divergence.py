@@ -12,7 +12,8 @@ from dlvr_plugin import train as train_command
 from dlvr_plugin.archs import LossNetT
 from dlvr_plugin.data import ClipDataset
 from dlvr_plugin.training.updates import BalanceMonitor
-from tests.helpers import as_adversarial, tiny_options, write_options
+from tests.helpers import as_adversarial, as_host_model, tiny_options, write_options
+from tests.training.runs import finish, start_together
 
 
 class DatasetWithNaN(ClipDataset):
@@ -185,3 +186,48 @@ def test_loss_network_features_stay_finite_in_fp16():
     with torch.autocast('cpu', dtype=torch.float16):
         features = net.extract(torch.rand(1, 3, 3, 64, 64))
     assert all(feature.isfinite().all() for feature in features)
+
+
+UNEQUAL_RANKS = """
+import torch
+from basicsr.models.video_base_model import VideoBaseModel
+from basicsr.utils.registry import MODEL_REGISTRY
+
+@MODEL_REGISTRY.register()
+class UnequalRanks(VideoBaseModel):
+    def optimize_parameters(self, current_iter):
+        if self.opt['rank'] == 0 and current_iter == 2:
+            {action}
+        super().optimize_parameters(current_iter)
+
+    def dist_validation(self, *args):
+        print('Validated')
+"""
+
+
+def run_unequal_ranks(clip_root, root, action, entry):
+    (module := clip_root / 'unequal.py').write_text(UNEQUAL_RANKS.format(action=action))
+    as_host_model(opt := tiny_options(clip_root, total_iter=3))
+    opt['datasets']['train']['gt_frames'] = 'middle'
+    opt['datasets'].pop('val', None)
+    opt.update(model_type='UnequalRanks', imports=[str(module)], val={'val_freq': 99, 'save_img': False})
+    if entry == 'dlvr':
+        del opt['val']
+    codes = [finish(each) for each in start_together(opt, root, number=2, ENTRY_POINT=entry)]
+    return codes, [(root / f'{rank}.log').read_text() for rank in (0, 1)]
+
+
+@pytest.mark.slow
+@pytest.mark.posix('fork')
+def test_all_ranks_report_a_divergence_that_only_one_has_seen(clip_root, tmp_path):
+    codes, logs = run_unequal_ranks(clip_root, tmp_path / 'root', 'self.cri_pix(self.gt * torch.nan, self.gt)', 'dlvr')
+    assert codes == [1, 1]
+    assert all('diverged at iteration 2' in each for each in logs), logs
+
+
+@pytest.mark.slow
+@pytest.mark.posix('fork')
+def test_model_may_validate_on_only_one_rank(clip_root, tmp_path):
+    action = 'self.validation(torch.utils.data.DataLoader([0]), current_iter, None, False)'
+    codes, logs = run_unequal_ranks(clip_root, tmp_path / 'root', action, 'script')
+    assert (codes, ['Validated' in each for each in logs]) == ([0, 0], [True, False]), logs
