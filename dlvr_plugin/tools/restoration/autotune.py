@@ -13,9 +13,11 @@ from typing import Any, TypeVar
 import numpy as np
 import torch
 
+from dlvr_plugin.archs.spec import SPECS_BY_NAME, find_arch
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import DataError, NonFiniteOutputError, UserError
 from dlvr_plugin.core.platforms import available_memory, measure_added_memory
+from dlvr_plugin.core.registries import is_of_plugin
 from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.inference.engine import Engine, EngineOptions, Runtime
 from dlvr_plugin.inference.strategies import ScenePart, difference_of_chunks
@@ -28,7 +30,6 @@ from dlvr_plugin.tools.restoration.sources import FrameSource
 
 _ALWAYS_WHOLE = 2**16  # frames with up to this many pixels are never tiled automatically
 _PROBE = 128  # size of the crop that is used to measure memory per pixel
-_STRIDE = 64  # a multiple of the stride of nearly every network
 _MEMORY_FRACTION = 0.7  # fraction of the free memory to use
 _OVERLAPS, _CENTER, _LARGEST_OVERLAP = (16, 32, 48), 32, 64
 _SMALLEST_SIDE = 2 * _LARGEST_OVERLAP + 4 * ALIGNMENT
@@ -55,13 +56,17 @@ def unless_rejected(probe: Callable[..., _Result], *args: Any) -> _Result | None
 
 def accepts_tiles(engine: Engine, source: FrameSource, scan: Scan, side: int, overlap: int) -> bool:
     """Return False if the network fails on tiles that are smaller than ``side``, which save work."""
-    if engine.onnx is not None or not (tiles := engine.tiles(scan.size, side, overlap)):  # a graph pads its input
-        return True
+    arch = None if engine.onnx else find_arch(engine.spec.arch)  # a graph pads its input
+    if arch is None or is_of_plugin(arch) or f'{arch.__module__}.{arch.__name__}' in SPECS_BY_NAME:
+        return True  # only a custom ArchSpec can omit a stride or a fixed size
     whole, image = engine.configured(tile=0, tile_overlap=0), next(source.read(scan.times[0])).image
-    # A small crop with the same remainder also reveals a stride that the ArchSpec does not declare.
-    sizes = {tuple(min(each, _STRIDE + each % _STRIDE) for each in tile.size) for tile in tiles}
-    crops = ([image[:height, :width]] * engine.spec.min_frames for height, width in sizes)
-    return all(unless_rejected(_restore, whole, each) is not None for each in crops)
+
+    def accepts(height: int, width: int) -> bool:
+        _restore_repeated(whole, image[:height, :width], ScenePart(0, engine.spec.min_frames, 0, 1))
+        return True
+
+    sizes = {tile.size for tile in engine.tiles(scan.size, side, overlap)}
+    return all(unless_rejected(accepts, *size) for size in sizes)
 
 
 def choose_runtime(engine: Engine, source: FrameSource, scan: Scan) -> Runtime:
