@@ -23,12 +23,23 @@ def read_function(file: Path, name: str) -> str | None:
         lines = opened.readlines()
     nodes = ast.parse(''.join(lines)).body
     for part in name.split('.'):
-        found = [each for each in nodes if isinstance(each, (ast.ClassDef, ast.FunctionDef)) and each.name == part]
-        if not found:
+        if not (found := [each for each in nodes if _binds(each, part)]):
             return None
+        if not isinstance(found[-1], (ast.ClassDef, ast.FunctionDef)):
+            break  # the statement that replaces the definition
         nodes = found[-1].body
-    first = min(each.lineno for each in (found[-1], *found[-1].decorator_list))
+    first = min(each.lineno for each in (found[-1], *getattr(found[-1], 'decorator_list', ())))
     return ''.join(lines[first - 1 : found[-1].end_lineno])
+
+
+def _binds(node: ast.AST, name: str) -> bool:
+    if isinstance(node, (ast.ClassDef, ast.FunctionDef)):
+        return node.name == name
+    if isinstance(node, ast.alias):
+        return (node.asname or node.name) == name
+    if isinstance(node, ast.Name):
+        return node.id == name and isinstance(node.ctx, ast.Store)
+    return any(_binds(each, name) for each in ast.iter_child_nodes(node))
 
 
 def compare(package: Path, name: str) -> str | None:

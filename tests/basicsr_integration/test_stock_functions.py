@@ -24,9 +24,12 @@ def test_script_lists_exactly_the_functions_that_a_fork_has_changed(tmp_path):
     file = fork / 'models/base_model.py'
     file.write_text(file.read_text().replace('# ', '# Only a comment: '), encoding='utf-8-sig')
     (fork / 'archs/dfdnet_arch.py').unlink()
+    file = fork / 'archs/arch_util.py'
+    file.write_text(file.read_text() + 'if True:\n    flow_warp = print\n')
     assert check(fork) == (
         1,
         [
+            ['changed', 'archs/arch_util.py:', 'flow_warp'],
             ['missing', 'archs/dfdnet_arch.py:', 'DFDNet.__init__'],
             ['changed', 'data/data_sampler.py:', 'EnlargedSampler.__iter__'],
         ],
