@@ -1,8 +1,8 @@
 """Run a corpus through a release and through the checkout, and list the differences in their results.
 
 It compares exit codes, weights, scores, images and the names of the written files. corpus.py defines the cases, and
-intended.yml lists the expected differences. The exit code is 1 if there are others. The script requires the packages of
-the tests, and Linux or macOS.
+intended.yml lists the expected differences. The exit code is 1 if there are others, if an expected one is absent, or if
+a case fails in both versions. The script requires the packages of the tests, and Linux or macOS.
 """
 
 import argparse
@@ -17,13 +17,13 @@ from contextlib import ExitStack
 from fnmatch import fnmatchcase
 from pathlib import Path
 
-import yaml
 from corpus import CHECKOUT, Case, list_cases, write_data
+from intentions import Intentions
 from outcomes import Outcome, find_differences, list_files, read_outcome
 
 from dlvr_plugin.core.progress_bar import progress_bar
 
-INTENDED = Path(__file__).with_name('intended.yml')
+_FAILING = {'DIFFERENT', 'ABSENT', 'NOT COVERED'}
 
 
 class Version:
@@ -62,24 +62,19 @@ def export(commit: str, target: Path) -> Path:
     return target
 
 
-def compare(name: str, before: Outcome | None, after: Outcome | None) -> Iterator[tuple[str, str]]:
+def compare(
+    name: str, before: Outcome | None, after: Outcome | None, intended: Intentions
+) -> Iterator[tuple[str, str]]:
     """Yield the verdict and the description of each finding for one case."""
     if before is None or after is None:
         found = {'removed': 'the checkout does not have this file'} if after is None else {}
         yield from [('new', name)] * (before is None)
     else:
         found = find_differences(before, after)
-    if after is not None and any(after.codes) and 'exit code' not in found:
-        yield 'not covered', f'{name}: fails in every version that has it: {after.last_line[:200]}'
-    intended = yaml.safe_load(INTENDED.read_bytes()) or ()
+    if after is not None and any(after.codes) and (before is None or before.codes == after.codes):
+        yield 'NOT COVERED', f'{name}: fails in every version that has it: {after.last_line[:200]}'
     for kind, text in found.items():
-        rules = (each for each in intended if kind in each['kinds'])
-        is_intended = any(_matches(name, each['cases']) for each in rules)
-        yield 'intended' if is_intended else 'DIFFERENT', f'{name}: {kind}: {text}'
-
-
-def _matches(name: str, patterns: list[str]) -> bool:
-    return any(fnmatchcase(name, pattern) for pattern in patterns)
+        yield 'intended' if intended.covers(name, kind) else 'DIFFERENT', f'{name}: {kind}: {text}'
 
 
 def main() -> int:
@@ -87,21 +82,26 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument('release', help='commit or tag')
     parser.add_argument('--only', nargs='+', default=['*'], metavar='PATTERN', help="cases, such as 'restore/*'")
-    parser.add_argument('--to', metavar='COMMIT', help='compare with this commit instead of the checkout')
+    parser.add_argument('--to', metavar='COMMIT', help='compare with this commit instead, and list every difference')
     args, verdicts = parser.parse_args(), []
     with ExitStack() as stack:
         work = Path(stack.enter_context(tempfile.TemporaryDirectory())).resolve()
         trees = [export(args.release, work / 'release'), export(args.to, work / 'other') if args.to else CHECKOUT]
-        if not (cases := [each for each in list_cases(trees) if _matches(each[0], args.only)]):
-            parser.error(f'no case matches {args.only}. Their names start with options/, models/ or restore/.')
+        known, intended = dict(list_cases(trees)), Intentions(None if args.to else trees[0])
+        if wrong := [each for each in args.only if not any(fnmatchcase(name, each) for name in known)]:
+            parser.error(f'no case matches {wrong[0]}. Their names start with options/, models/ or restore/.')
+        cases = {name: case for name, case in known.items() if any(fnmatchcase(name, each) for each in args.only)}
         versions = [Version(tree, work, stack) for tree in trees]
         write_data(work)
-        for name, case in progress_bar(cases, desc='Comparing', unit='case'):
-            for verdict, text in compare(name, *(each.run(case) for each in versions)):
+        for name, case in progress_bar(cases.items(), desc='Comparing', unit='case'):
+            for verdict, text in compare(name, *(each.run(case) for each in versions), intended):
                 verdicts.append(verdict)
                 print(f'{verdict:11} {text}', flush=True)
+    for pattern in intended.list_absent(skipped=[*known.keys() - cases.keys()]):
+        verdicts.append('ABSENT')
+        print(f'ABSENT      {pattern}: intended.yml expects a difference')
     print(f'{len(cases)} cases', *(f'{verdicts.count(each)} {each}' for each in sorted({*verdicts})), sep=', ')
-    return int('DIFFERENT' in verdicts)
+    return int(not _FAILING.isdisjoint(verdicts))
 
 
 if __name__ == '__main__':

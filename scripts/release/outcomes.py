@@ -59,11 +59,12 @@ def _tensors(value: Any, name: str) -> Iterator[tuple[str, torch.Tensor]]:
 
 
 def find_differences(before: Outcome, after: Outcome) -> dict[str, str]:
-    """Describe each kind of difference: 'exit code', 'scores', 'files', 'weights' or 'images'."""
+    """Describe each kind of difference: 'new failure', 'exit code', 'scores', 'files', 'weights' or 'images'."""
     found = {}
     if before.codes != after.codes:
         failed = after if any(after.codes) else before
-        found['exit code'] = f'{before.codes} became {after.codes}: {failed.last_line[:200]}'
+        kind = 'new failure' if after.codes.count(0) < before.codes.count(0) else 'exit code'
+        found[kind] = f'{before.codes} became {after.codes}: {failed.last_line[:200]}'
     if before.scores != after.scores:
         pairs = zip([*before.scores, 'nothing'], [*after.scores, 'nothing'], strict=False)
         found['scores'] = next((f'{old} became {new}' for old, new in pairs if old != new), 'their number differs')
