@@ -44,12 +44,14 @@ def test_network_of_a_fixed_size_gets_only_that_size(restore, frame, size, flags
     assert np.array_equal(cv2.imread('out/out.png'), np.full((*frame, 3), 101))
 
 
-@pytest.mark.parametrize('rule', ['height % 24 == width % 24 == 0', 'height == width'])
-def test_network_with_an_undeclared_rule_gets_the_requested_tiles(restore, tmp_path, rule):
+@pytest.mark.parametrize(
+    ('rule', 'frame', 'side'), [('height % 24 == 0', (384, 384), 336), ('height == width', (256, 320), 256)]
+)
+def test_network_with_an_undeclared_rule_gets_the_requested_tiles(restore, tmp_path, rule, frame, side):
     forward = f'height, width = x.shape[-2:]; assert {rule}; return x + self.position'
     (tmp_path / 'nets.py').write_text(FIXED_SIZE_NETWORK.replace('return x + self.position', forward))
-    assert restore((336, 384), (1, 1), '--tile 336 --tile-overlap 32') == 0
-    assert np.array_equal(cv2.imread('out/out.png'), np.full((336, 384, 3), 101))
+    assert restore(frame, (1, 1), f'--tile {side} --tile-overlap 32') == 0
+    assert np.array_equal(cv2.imread('out/out.png'), np.full((*frame, 3), 101))
 
 
 def test_job_that_another_command_has_just_finished_is_not_repeated(restore, tmp_path, monkeypatch, host_log):
