@@ -25,7 +25,7 @@ from sheets import to_images, to_tensor
 from whole_clips import SETS
 
 FIGURES = Path(__file__).resolve().parents[2] / 'docs/images'  # the only folder whose files are replaced
-FRAMES, CONTEXT = (86, 97), 2  # the outer frames are only input
+FRAMES, CONTEXT = (87, 96), 2  # the outer frames are only input
 REGIONS = np.s_[40:120, 1090:1200], np.s_[240:320, 570:680], np.s_[65:145, 40:150]
 
 
