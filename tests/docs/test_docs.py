@@ -9,6 +9,7 @@ from dataclasses import asdict
 from pathlib import Path
 
 import pytest
+import yaml
 from basicsr.utils import registry
 
 from dlvr_plugin.evaluation.protocol import Protocol
@@ -203,6 +204,17 @@ def test_options_are_accepted(block, tmp_path, monkeypatch):
         opt = _merge(read_options(REPOSITORY / block.into), opt)
     _, problems = find_problems(opt, is_train='train' in opt['datasets'])
     assert [f'{".".join(map(str, problem.key))}: {problem.message}' for problem in problems] == []
+
+
+@pytest.mark.parametrize('page', ['README.md', 'docs/mix.md'])
+def test_snippet_turns_a_pixel_file_into_one_with_all_three_losses(page):
+    blocks = blocks_of(REPOSITORY / page, (REPOSITORY / page).read_text('utf-8'))
+    (snippet,) = [yaml.safe_load(each.code) for each in blocks if 'type: DiscriminativeSpaceLoss' in each.code]
+    opt = read_options(REPOSITORY / 'options/train/EDVR/pretrain_EDVR_M_x4_SR_REDS.yml')
+    opt['datasets']['train'].update(snippet['datasets']['train'])
+    opt['train'].update(snippet['train'])
+    assert find_problems(opt, is_train=True)[1] == []
+    assert (opt['datasets']['train']['type'], opt['train']['tsa_iter']) == ('REDSRecurrentDataset', None)
 
 
 def _merge(opt: dict, part: dict) -> dict:
