@@ -69,7 +69,7 @@ def change_table(tables: Sequence[Sequence[Row]]) -> str:
                 changes = (f'{b - a:+.2f}' if key == 'psnr' else f'{100 * (b / a - 1):+.0f}' for a, b in pairs)
                 cells.append(', '.join(changes))
             lines.append([method, *cells, ', '.join(f'{_mean(clips[method, name], "mosaic"):.1f}' for name in sets)])
-    return markdown(['Change', 'LPIPS (%) ↓', 'DISTS (%) ↓', 'PSNR (dB) ↑', 'tOF (%) ↓', 'Final mosaic (%) ↓'], lines)
+    return markdown(['Method', 'LPIPS (%) ↓', 'DISTS (%) ↓', 'PSNR (dB) ↑', 'tOF (%) ↓', 'Final mosaic (%) ↓'], lines)
 
 
 def headline_table(rows: list[Row]) -> str:
