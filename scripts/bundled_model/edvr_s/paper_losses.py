@@ -99,7 +99,8 @@ def train(name: str, args: argparse.Namespace) -> None:
     if last_iteration(folder) < experiment.iterations:
         prepare_data(experiment.data, args.mirror)
         overrides.append(f'num_gpu={int(args.device == "cuda")}')
-        if args.lpips_weights and 'val=~' not in overrides and 'lpips' in options['val']['metrics']:
+        validation = {} if 'val=~' in overrides else options.get('val', {})
+        if args.lpips_weights and 'lpips' in validation.get('metrics', ()):
             overrides.append(f'val:metrics:lpips:weights={args.lpips_weights}')
         run_module('basicsr.train', '-opt', experiment.option_file, '--auto_resume', '--force_yml', *overrides)
     weights = read_weights(folder / f'models/net_{"g" if experiment.score_every else "t"}_{experiment.iterations}.pth')
