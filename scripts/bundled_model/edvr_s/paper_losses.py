@@ -10,6 +10,7 @@ import sys
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
+from statistics import fmean
 
 import yaml
 from build_model import check_origin, pack, pretraining_of, run_module
@@ -20,6 +21,7 @@ from safetensors.torch import save
 from stages import halved, last_iteration, store_stage, unpack_stage
 
 from dlvr_plugin.basicsr_integration import apply_patches
+from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.outputs import write_outputs
@@ -28,8 +30,10 @@ from dlvr_plugin.weights.checkpoint import read_weights
 from dlvr_plugin.weights.model_zoo import resolve_weights
 
 sys.path.append(str(Path(__file__).parents[2] / 'benchmarks' / 'quality'))
+from artifacts import color_drift
 from downloads import OTHER_SOURCES, fetch_listed
 from fine_tuning import Model
+from tables import Row
 from tasks import START, VALIDATION, ClipSet
 from whole_clips import TASK, parse_flags
 from whole_clips_edvr import WholeNetworks
@@ -70,6 +74,20 @@ class Experiment:
 EXPERIMENTS = {
     name: Experiment(**each) for name, each in yaml.safe_load((HERE / 'paper_losses.yml').read_bytes()).items()
 }
+
+
+class Checkpoints(WholeNetworks):
+    """A comparison on the validation clips that also measures color casts, to which LPIPS barely responds."""
+
+    def score(self, models: Sequence[Model]) -> list[Row]:
+        """Return one row per model and clip."""
+        gt, folders = self.restore(VALIDATION, models)
+        restored = {model.method: ClipReader(folder) for model, folder in zip(models, folders, strict=True)}
+        rows = []
+        for row in super().score(models):
+            frames = (each.read_frames(row['clip']) for each in (restored[row['method']], ClipReader(gt)))
+            rows.append({**row, 'color_drift': fmean(map(color_drift, *frames))})
+        return rows
 
 
 def result_of(name: str) -> Path:
@@ -121,7 +139,7 @@ def score(name: str, args: argparse.Namespace) -> None:
     files = {each: folder / f'models/net_g_{each}.pth' for each in range(step, last_iteration(folder) + 1, step)}
     models = [Model(f'{name} {iteration}', file) for iteration, file in files.items() if file.exists()]
     task = replace(TASK, name='paper_losses', cached=None, sets={VALIDATION: _VALIDATION_CLIPS})
-    comparison = WholeNetworks(task, argparse.Namespace(**{**vars(args), 'mode': name}))
+    comparison = Checkpoints(task, argparse.Namespace(**{**vars(args), 'mode': name}))
     comparison.report([Model(START, resolve_weights(EXPERIMENTS[name].start)), *models], with_pairs=False)
 
 

@@ -13,6 +13,10 @@ recipe_no_relation:
 recipe_restored_neighbors:
   {<<: *recipe, iterations: 5000, changes: ['train:discriminative_opt:fake=generated', 'datasets:train:num_frame=7']}
 
+# The recipe with the antialiasing terms, against its color cast.
+recipe_antialiased:
+  {<<: *recipe, iterations: 5000, changes: ['train:perceptual_opt={type: AntialiasingLoss, loss_weight: 0.01}']}
+
 # The paper's losses with a frozen T in two stock models, and controls with a lower pixel weight.
 mixed_edvr: &edvr {file: train_EDVR_S_mixed_losses.yml, iterations: 2000, score_every: 500}
 mixed_edvr_weight_10: {<<: *edvr, changes: ['train:pixel_opt:loss_weight=10', val=~]}
