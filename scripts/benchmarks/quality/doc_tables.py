@@ -1,17 +1,18 @@
 """Selects the rows and columns of the stored results that the README and the docs show."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from statistics import fmean
 
 from runs import markdown
 from tables import COLUMNS, Row, grouped, rating_table, read_csv, score_table
-from tasks import BLENDED, PREVIOUS
+from tasks import BLENDED, PREVIOUS, VALIDATION
 
 RESULTS = Path(__file__).with_name('results')
 _HEADLINE = {
     'IMDN': 'IMDN, a single-image rival',
     'edvr-s-pixel': 'edvr-s-pixel',
+    'recipe': "edvr-s with the paper's recipe",
     'edvr-s-paper': 'edvr-s-paper',
     'edvr-s-learned': 'edvr-s-learned',
     'Official weights': 'Official BasicVSR',
@@ -19,14 +20,24 @@ _HEADLINE = {
     'basicvsr-paper': 'basicvsr-paper',
     'basicvsr-learned': 'basicvsr-learned',
 }
+_ABLATIONS = {
+    'Starting model': 'edvr-s-pixel',
+    'recipe 30000': 'Recipe, 30,000 iterations',
+    'recipe 5000': 'Recipe, 5,000 iterations',
+    'recipe_no_relation 5000': '- relation loss',
+    'recipe_restored_neighbors 5000': '+ restored neighbors',
+    'recipe_antialiased 5000': '+ remedy',
+}
 
 
 def doc_table(files: str, view: str | None) -> str:
-    """Format CSV files, separated by commas, in the view 'headline', 'tasks' or 'changes', or else in full."""
+    """Format CSV files, separated by commas, in full or as 'headline', 'ablations', 'tasks' or 'changes'."""
     tables = {each: read_csv(RESULTS / each) for each in files.split(',')}
     rows = [row for each in tables.values() for row in each]
     if view == 'headline':
-        return headline_table(rows)
+        return mean_table(rows, 'Vid4', _HEADLINE, ('lpips', 'dists', 'psnr', 'tof'))
+    if view == 'ablations':
+        return mean_table(rows, VALIDATION, _ABLATIONS, ('lpips', 'psnr', 'mosaic', 'chroma_noise', 'color_drift'))
     if view == 'changes':
         return change_table(list(tables.values()))
     if files.endswith('ratings.csv'):
@@ -72,11 +83,11 @@ def change_table(tables: Sequence[Sequence[Row]]) -> str:
     return markdown(['Method', 'LPIPS (%) ↓', 'DISTS (%) ↓', 'PSNR (dB) ↑', 'tOF (%) ↓', 'Final mosaic (%) ↓'], lines)
 
 
-def headline_table(rows: list[Row]) -> str:
-    """Format the mean scores of the pretrained models and their rivals on Vid4."""
-    clips, keys = grouped(rows, 'set', 'method'), ('lpips', 'dists', 'psnr', 'tof')
+def mean_table(rows: Sequence[Row], name: str, labels: Mapping[str, str], keys: Sequence[str]) -> str:
+    """Format the mean scores on the set ``name``, for the methods that have a label."""
+    clips = grouped(rows, 'set', 'method')
     lines = [
-        [label, *(f'{_mean(clips["Vid4", method], key):.{COLUMNS[key][1]}f}' for key in keys)]
-        for method, label in _HEADLINE.items()
+        [label, *(f'{_mean(clips[name, method], key):.{COLUMNS[key][1]}f}' for key in keys)]
+        for method, label in labels.items()
     ]
     return markdown(['Model', *(COLUMNS[key][0] for key in keys)], lines)

@@ -30,7 +30,7 @@ from dlvr_plugin.weights.checkpoint import read_weights
 from dlvr_plugin.weights.model_zoo import resolve_weights
 
 sys.path.append(str(Path(__file__).parents[2] / 'benchmarks' / 'quality'))
-from artifacts import color_drift
+from artifacts import chroma_noise, color_drift
 from downloads import OTHER_SOURCES, fetch_listed
 from fine_tuning import Model
 from tables import Row
@@ -77,7 +77,7 @@ EXPERIMENTS = {
 
 
 class Checkpoints(WholeNetworks):
-    """A comparison on the validation clips that also measures color casts, to which LPIPS barely responds."""
+    """A comparison on the validation clips that also measures colored patterns and casts, which Mosaic ignores."""
 
     def score(self, models: Sequence[Model]) -> list[Row]:
         """Return one row per model and clip."""
@@ -85,8 +85,9 @@ class Checkpoints(WholeNetworks):
         restored = {model.method: ClipReader(folder) for model, folder in zip(models, folders, strict=True)}
         rows = []
         for row in super().score(models):
-            frames = (each.read_frames(row['clip']) for each in (restored[row['method']], ClipReader(gt)))
-            rows.append({**row, 'color_drift': fmean(map(color_drift, *frames))})
+            frames, truth = (list(each.read_frames(row['clip'])) for each in (restored[row['method']], ClipReader(gt)))
+            noise, drift = fmean(map(chroma_noise, frames)), fmean(map(color_drift, frames, truth))
+            rows.append({**row, 'chroma_noise': noise, 'color_drift': drift})
         return rows
 
 

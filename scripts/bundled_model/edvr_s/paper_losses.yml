@@ -13,9 +13,11 @@ recipe_no_relation:
 recipe_restored_neighbors:
   {<<: *recipe, iterations: 5000, changes: ['train:discriminative_opt:fake=generated', 'datasets:train:num_frame=7']}
 
-# The recipe with the antialiasing terms, against its color cast.
+# The remedy for the recipe's grid and color cast.
 recipe_antialiased:
-  {<<: *recipe, iterations: 5000, changes: ['train:perceptual_opt={type: AntialiasingLoss, loss_weight: 0.01}']}
+  <<: *recipe
+  iterations: 5000
+  changes: ['train:discriminative_opt:random_shift=16', 'train:perceptual_opt={type: AntialiasingLoss, loss_weight: 0.01}']
 
 # The paper's losses with a frozen T in two stock models, and controls with a lower pixel weight.
 mixed_edvr: &edvr {file: train_EDVR_S_mixed_losses.yml, iterations: 2000, score_every: 500}
