@@ -6,7 +6,7 @@ Intermediate results that several metrics need, such as optical flow and feature
 
 import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from functools import partial
 
@@ -99,19 +99,9 @@ def measure_frame(
     for each in measurements:
         if each.spec.looks_at == 'clip' or (each.spec.looks_at == 'previous' and restored.previous is None):
             continue
-        _check_truth(each, truth, named)
-        try:
+        value = math.nan
+        with _computing(each, truth, nan, named, require_size=require_size):
             value = float(each.spec.measure(restored, lq if each.spec.needs_input else truth, each.how))
-        except NoValueError as error:
-            if require_size and isinstance(error, TooSmallError):
-                raise DataError(f'{named(each.name)}: {error}') from error
-            if nan == 'error':
-                raise DataError(f'{named(each.name)}: {error} {_LEAVE_OUT}') from error
-            value = math.nan
-        except DataError:
-            raise
-        except ValueError as error:
-            raise DataError(f'{named(each.name)}: {error}') from error
         values[each.name] = _apply_nan_policy(value, each.name, nan, named)
     return values
 
@@ -131,24 +121,31 @@ def measure_clip(
     Raises:
         DataError: If the metric cannot be computed, or a value is NaN and ``nan`` is 'error'.
     """
-    _check_truth(measurement, truth, named)
-    try:
+    values: Iterable[float] = ()
+    with _computing(measurement, truth, nan, named):
         values = measurement.spec.measure(restored, truth, measurement.how)
-    except NoValueError as error:
-        if nan == 'error':
-            raise DataError(f'{named(measurement.name)}: {error} {_LEAVE_OUT}') from error
-        return []
-    except DataError:
-        raise
-    except ValueError as error:
-        raise DataError(f'{named(measurement.name)}: {error}') from error
     return [_apply_nan_policy(float(value), measurement.name, nan, named) for value in values]
 
 
-def _check_truth(measurement: Measurement, truth: object, named: Named) -> None:
+@contextmanager
+def _computing(
+    measurement: Measurement, truth: object, nan: NanPolicy, named: Named, *, require_size: bool = False
+) -> Iterator[None]:
+    """Check the ground truth, and name the metric in its errors. ``nan='leave-out'`` suppresses a NoValueError."""
+    name = measurement.name
     if truth is None and measurement.spec.needs_ground_truth:
-        name = measurement.name
         raise DataError(f'{named(name)}: {name} requires ground truth, but the dataset does not provide it.')
+    try:
+        yield
+    except NoValueError as error:
+        if require_size and isinstance(error, TooSmallError):
+            raise DataError(f'{named(name)}: {error}') from error
+        if nan == 'error':
+            raise DataError(f'{named(name)}: {error} {_LEAVE_OUT}') from error
+    except DataError:
+        raise
+    except ValueError as error:
+        raise DataError(f'{named(name)}: {error}') from error
 
 
 def _apply_nan_policy(value: float, name: str, nan: NanPolicy, named: Named) -> float:
