@@ -6,7 +6,6 @@ import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import BinaryIO
 
 from dlvr_plugin.core.filesystem.removal import remove_own
 from dlvr_plugin.core.names import nearest_beside
@@ -105,18 +104,6 @@ def naming(path: Path) -> Iterator[None]:
         raise OSError(error.errno, error.strerror, str(path)) from error
 
 
-def _open_partial(target: Path) -> BinaryIO:
-    """Create and open the temporary file that is used to write ``target`` atomically.
-
-    A stale temporary file from a killed process is removed first. The file is always newly created, and symbolic links
-    are never followed.
-    """
-    partial = partial_path(target)
-    remove_own(partial)
-    flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | getattr(os, 'O_NOFOLLOW', 0) | getattr(os, 'O_BINARY', 0)
-    return os.fdopen(os.open(partial, flags, 0o666), 'wb')
-
-
 def write_atomic(path: Path, content: bytes, *, sync: bool = True) -> None:
     """Write a file atomically, by writing a temporary file and renaming it.
 
@@ -132,7 +119,8 @@ def write_atomic(path: Path, content: bytes, *, sync: bool = True) -> None:
     """
     partial = partial_path(path)
     with naming(path):
-        file = _open_partial(path)
+        remove_own(partial)  # a stale temporary file from a killed process
+        file = partial.open('xb')  # always a new file, so symbolic links are never followed
         try:
             with file:
                 file.write(content)
