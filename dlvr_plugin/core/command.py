@@ -11,7 +11,7 @@ from pathlib import Path
 
 from basicsr.utils import get_root_logger
 
-from dlvr_plugin.core.errors import StopRequested, UserError
+from dlvr_plugin.core.errors import StopRequested, UserError, message_of
 from dlvr_plugin.core.machine_errors import explain_machine_error
 from dlvr_plugin.core.names import shorten
 from dlvr_plugin.core.platforms import set_up_console
@@ -88,7 +88,7 @@ def report_error(error: Exception) -> None:
     """Log an error as a short message, or with its traceback if ``DLVR_TRACEBACK=1`` is set."""
     name = type(error).__name__
     # An error from a worker process contains the worker's traceback as text. The message is its last part.
-    message = explain_environment(error) or str(error).rsplit(f'{name}: ', 1)[-1]
+    message = explain_environment(error) or message_of(error)
     if os.environ.get('DLVR_TRACEBACK') == '1':
         message = ''.join(traceback.format_exception(error))
     message = message.encode(errors='backslashreplace').decode()  # file names are not always valid UTF-8

@@ -17,6 +17,11 @@ def with_causes(error: BaseException | None) -> Iterator[BaseException]:
         error = error.__cause__
 
 
+def message_of(error: Exception) -> str:
+    """Return the message of an exception, without the traceback that a worker process prepends."""
+    return str(error).rsplit(f'{type(error).__name__}: ', 1)[-1]
+
+
 class UserError(Exception):
     """Base class for errors that the user can fix. The message describes the problem and how to fix it."""
 

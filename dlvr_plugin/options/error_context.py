@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Protocol
 
-from dlvr_plugin.core.errors import DivergenceError, InUseError, InvalidValueError, UserError
+from dlvr_plugin.core.errors import DivergenceError, InUseError, InvalidValueError, UserError, message_of
 from dlvr_plugin.core.machine_errors import explain_machine_error
 from dlvr_plugin.core.names import shorten
 from dlvr_plugin.core.system import LESS_MEMORY, is_out_of_memory
@@ -49,7 +49,7 @@ def naming_sections(given: Refuses, *key: str) -> Iterator[None]:
             raise InvalidValueError(problem) from error
         found, cls = _find_section(error, given.values)
         if isinstance(error, UserError):
-            raise (given.refusal(key or found, _message_of(error)) or error) from error
+            raise (given.refusal(key or found, message_of(error)) or error) from error
         if _is_ours(_last_file(error)) and (cls is None or _is_ours(_file_of(cls))):
             raise
         section = key or found or ('train' if 'train' in given.values else 'model_type',)
@@ -90,15 +90,10 @@ def _is_ours(file: Path) -> bool:
     return file.is_relative_to(_PACKAGE)
 
 
-def _message_of(error: Exception) -> str:
-    """Return the message of an exception, without the traceback that a worker process prepends."""
-    return str(error).rsplit(f'{type(error).__name__}: ', 1)[-1]
-
-
 def _describe(error: Exception, cls: type | None) -> str:
     """Return a one-line summary of an unexpected exception, including the file and line that raised it."""
     *_, (_, line) = traceback.walk_tb(error.__traceback__)
-    raw = _message_of(error)
+    raw = message_of(error)
     text = f'{raw} is missing' if isinstance(error, KeyError) else shorten(' '.join(raw.split()), _LONGEST_MESSAGE)
     failed = f'{cls.__name__} does not work with these options' if cls is not None else 'the run cannot start'
     return f'{failed}: {text.rstrip(".")} ({type(error).__name__}, {_last_file(error).name}:{line}).'

@@ -17,7 +17,7 @@ from basicsr.data.prefetch_dataloader import CPUPrefetcher, CUDAPrefetcher
 from basicsr.utils import get_root_logger
 from torch.utils.data import DataLoader, Dataset, Sampler
 
-from dlvr_plugin.core.errors import InvalidValueError, UserError
+from dlvr_plugin.core.errors import InvalidValueError, UserError, message_of
 from dlvr_plugin.core.machine_errors import explain_machine_error
 from dlvr_plugin.core.random_state import cpu_states_kept, mix_seeds, seed_cpu, seed_everything, shared_draws
 from dlvr_plugin.core.workers import describe_dead_worker, ignore_stop_signals
@@ -249,7 +249,7 @@ def prefetch(
 def describe_loader_error(error: Exception) -> str:
     """Extract the error message from a data loader exception, removing the worker's traceback."""
     name = type(error).__name__
-    text = str(error).rsplit(f'{name}: ', 1)[-1].strip()
+    text = message_of(error).strip()
     if isinstance(error, UserError):
         return text
     if message := explain_machine_error(error) or describe_dead_worker(error):
