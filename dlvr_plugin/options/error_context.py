@@ -50,10 +50,12 @@ def naming_sections(given: Refuses, *key: str) -> Iterator[None]:
         found, cls = _find_section(error, given.values)
         if isinstance(error, UserError):
             raise (given.refusal(key or found, message_of(error)) or error) from error
-        if _is_ours(_last_file(error)) and (cls is None or _is_ours(_file_of(cls))):
+        *_, (frame, line) = traceback.walk_tb(error.__traceback__)
+        file = Path(frame.f_code.co_filename)
+        if _is_ours(file) and (cls is None or _is_ours(_file_of(cls))):
             raise
         section = key or found or ('train' if 'train' in given.values else 'model_type',)
-        raise (given.refusal(section, _describe(error, cls)) or error) from error
+        raise (given.refusal(section, _describe(error, cls, file, line)) or error) from error
 
 
 def _find_section(error: Exception, options: Mapping[str, Any]) -> tuple[tuple[str, ...], type | None]:
@@ -77,11 +79,6 @@ def _find_section(error: Exception, options: Mapping[str, Any]) -> tuple[tuple[s
     return (), None
 
 
-def _last_file(error: Exception) -> Path:
-    *_, (frame, _) = traceback.walk_tb(error.__traceback__)
-    return Path(frame.f_code.co_filename)
-
-
 def _file_of(cls: type) -> Path:
     return Path(getattr(sys.modules.get(cls.__module__), '__file__', None) or cls.__module__)
 
@@ -90,10 +87,9 @@ def _is_ours(file: Path) -> bool:
     return file.is_relative_to(_PACKAGE)
 
 
-def _describe(error: Exception, cls: type | None) -> str:
+def _describe(error: Exception, cls: type | None, file: Path, line: int) -> str:
     """Return a one-line summary of an unexpected exception, including the file and line that raised it."""
-    *_, (_, line) = traceback.walk_tb(error.__traceback__)
     raw = message_of(error)
     text = f'{raw} is missing' if isinstance(error, KeyError) else shorten(' '.join(raw.split()), _LONGEST_MESSAGE)
     failed = f'{cls.__name__} does not work with these options' if cls is not None else 'the run cannot start'
-    return f'{failed}: {text.rstrip(".")} ({type(error).__name__}, {_last_file(error).name}:{line}).'
+    return f'{failed}: {text.rstrip(".")} ({type(error).__name__}, {file.name}:{line}).'
