@@ -78,6 +78,24 @@ class DataOrder:
                 f'requires {self.global_batch}. Increase dataset_enlarge_ratio or reduce batch_size_per_gpu.'
             )
 
+    @classmethod
+    def from_options(
+        cls, opt: Mapping[str, Any], num_samples: int, *, seed: int, variant: int, accum_iter: int = 1
+    ) -> 'DataOrder':
+        """Return the order of this process for the parsed options of a training run."""
+        options = opt['datasets']['train']
+        num_gpus = 1 if opt['dist'] else max(opt['num_gpu'], 1)
+        return cls(
+            num_samples=num_samples,
+            enlarge_ratio=options.get('dataset_enlarge_ratio', 1),
+            batch_size=options['batch_size_per_gpu'] * num_gpus,
+            seed=seed,
+            accum_iter=accum_iter,
+            variant=variant,
+            rank=opt['rank'],
+            world_size=opt['world_size'],
+        )
+
     @property
     def samples_per_iter(self) -> int:
         """The number of samples per iteration in one process, including gradient accumulation."""
@@ -199,17 +217,7 @@ def build_train_loader(
     """
     options = opt['datasets']['train']
     dataset = build_checked_dataset(options)
-    num_gpus = 1 if opt['dist'] else max(opt['num_gpu'], 1)
-    order = DataOrder(
-        num_samples=len(dataset),
-        enlarge_ratio=options.get('dataset_enlarge_ratio', 1),
-        batch_size=options['batch_size_per_gpu'] * num_gpus,
-        seed=seed,
-        accum_iter=accum_iter,
-        variant=variant,
-        rank=opt['rank'],
-        world_size=opt['world_size'],
-    )
+    order = DataOrder.from_options(opt, len(dataset), seed=seed, variant=variant, accum_iter=accum_iter)
     sampler = ResumableSampler(order, start_iter, total_iter)
     loader = _build_loader(opt, SeededDataset(dataset, order), without_racing_thread(options), sampler)
     get_root_logger().info(

@@ -28,15 +28,7 @@ class SeededTraining(Sampler[Place]):
     def __init__(self, opt: Mapping[str, Any], dataset: Any, epoch_sampler: Any, position: Position) -> None:
         options = opt['datasets']['train']
         ratio, batch_size = options.get('dataset_enlarge_ratio', 1), options['batch_size_per_gpu']
-        self.order = DataOrder(
-            num_samples=len(dataset),
-            enlarge_ratio=ratio,
-            batch_size=batch_size * (1 if opt['dist'] else max(opt['num_gpu'], 1)),
-            seed=position.seed,
-            variant=position.rollbacks,
-            rank=opt['rank'],
-            world_size=opt['world_size'],
-        )
+        self.order = DataOrder.from_options(opt, len(dataset), seed=position.seed, variant=position.rollbacks)
         self.dataset = SeededDataset(dataset, self.order)
         self._epoch_sampler = epoch_sampler
         self._start_iter, self._total_iter = position.current_iter, int(opt['train']['total_iter'])
