@@ -162,7 +162,7 @@ class _Planner:
                 seed: self._plan_run(name, f'{slug}_seed{seed}', seed, section['base'], changes) for seed in self._seeds
             }
             return Case(name=name, slug=slug, runs=runs)
-        shared = {each: case for each, case in self._before.items() if len({r.name for r in case.runs.values()}) == 1}
+        shared = {each: case for each, case in self._before.items() if len(case.distinct_runs) == 1}
         run = self._plan_run(name, f'{slug}_shared', self._seeds[0], section['base'], changes, shared)
         return Case(name=name, slug=slug, runs=dict.fromkeys(self._seeds, run))
 
@@ -261,7 +261,7 @@ class _Planner:
             hint = nearest(source.result_of, self._before) or f' Runs defined there: {known}.'
             raise self._error((*key, 'result_of'), f"{source.result_of} is not defined in the 'before' section.{hint}")
         before = self._before[source.result_of].runs
-        is_shared = len({run.name for run in before.values()}) == 1
+        is_shared = len(self._before[source.result_of].distinct_runs) == 1
         results = {
             run.name: self._plan_result(source, f'{slug}_shared' if is_shared else f'{slug}_seed{seed}', run)
             for seed, run in before.items()

@@ -34,12 +34,12 @@ def read_curves(sweep: Sweep, cases: Sequence[Case], *, totals: bool = False) ->
     curves = {}
     for case in cases:
         runs: dict[str, dict[str, Series]] = {}
-        for name, run in {each.name: each for each in case.runs.values()}.items():
+        for run in case.distinct_runs:
             folder = sweep.tb_folder(run)
             if any(folder.glob('*.tfevents.*')):
-                runs[name] = add_up(read_scalars(folder)) if totals else read_scalars(folder)
+                runs[run.name] = add_up(read_scalars(folder)) if totals else read_scalars(folder)
             else:
-                get_root_logger().warning(f'Skipping {name} because it has not logged any losses yet.')
+                get_root_logger().warning(f'Skipping {run.name} because it has not logged any losses yet.')
         if runs:
             curves[case.title] = stack(runs)
     if not curves:
@@ -99,7 +99,7 @@ def read_checkpoints(sweep: Sweep, cases: Sequence[Case]) -> dict[str, list[Eval
     names: dict[str, Evaluation] = {}
     seen = Fingerprints()
     for case in cases:
-        runs = list({run.name: run for run in case.runs.values()}.values())
+        runs = case.distinct_runs
         is_current = functools.partial(has_current_scores, sweep, case, seen=seen)
         iterations = [{each for each in sweep.measured_iterations(run) if is_current(run, each)} for run in runs]
         shared: Collection[int] = set.intersection(*(each for each in iterations if each)) if any(iterations) else ()

@@ -32,7 +32,7 @@ class CaseResults:
     @property
     def num_wanted(self) -> int:
         """Total number of runs for this sweep configuration, including unfinished runs."""
-        return len({run.name for run in self.case.runs.values()})
+        return len(self.case.distinct_runs)
 
     @property
     def is_whole(self) -> bool:
@@ -66,8 +66,8 @@ def read_results(sweep: Sweep) -> SweepResults:
     cases, seen = {}, Fingerprints()
     for case in sweep.cases:
         measured = {
-            name: read_measured(sweep.metrics_file(run))
-            for name, run in {run.name: run for run in case.runs.values()}.items()
+            run.name: read_measured(sweep.metrics_file(run))
+            for run in case.distinct_runs
             if has_current_scores(sweep, case, run, None, seen)
         }
         cases[case.title] = CaseResults(case, measured)

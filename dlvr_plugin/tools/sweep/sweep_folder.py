@@ -61,6 +61,11 @@ class Case:
         """The text shown in tables, plots and reports: the label if there is one, otherwise the name."""
         return self.label or self.name
 
+    @property
+    def distinct_runs(self) -> list[Run]:
+        """The runs in seed order. A run that several seeds share is listed once."""
+        return list({run.name: run for run in self.runs.values()}.values())
+
 
 @dataclass(frozen=True, kw_only=True)
 class Measure:
