@@ -12,7 +12,7 @@ from dlvr_plugin.evaluation.protocol import Protocol
 from dlvr_plugin.metrics import METRICS
 from dlvr_plugin.options.declare import TEXT, section_of
 from dlvr_plugin.options.find_problems import refuse
-from dlvr_plugin.options.problems import Problem
+from dlvr_plugin.options.problems import Problem, value_at
 from dlvr_plugin.options.sections import Option, Section, section
 from dlvr_plugin.options.yaml_reader import Document, force, read_file
 
@@ -123,7 +123,7 @@ def _find_contradictions(value: dict[str, Any]) -> list[Problem]:
     """Return errors for duplicate, missing or conflicting settings that the type checks do not catch."""
     problems: list[Problem] = []
     for key in (('seeds',), ('measure', 'metrics')):
-        entries = value[key[0]] if len(key) == 1 else value[key[0]][key[1]]
+        entries = value_at(value, key)
         twice = next((each for each in entries if entries.count(each) > 1), None)
         if twice is not None:
             problems.append(Problem(key, f'contains {twice} more than once.'))
