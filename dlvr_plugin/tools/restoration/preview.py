@@ -38,7 +38,7 @@ from dlvr_plugin.tools.restoration.disk_usage import (
 from dlvr_plugin.tools.restoration.job import RestoreOptions, as_displayed, log_target_size, result_size
 from dlvr_plugin.tools.restoration.output import Targets, VideoSegments
 from dlvr_plugin.tools.restoration.progress import frame_progress, tell_size_and_time
-from dlvr_plugin.tools.restoration.scan import Position, Scan, find_scenes
+from dlvr_plugin.tools.restoration.scan import Position, Scan, find_scenes, parts_of
 from dlvr_plugin.tools.restoration.sources import FrameSource, TimedImage
 from dlvr_plugin.video.encoder_settings import find_encoder
 
@@ -80,9 +80,8 @@ class _Shown(NamedTuple):
     def scene(self, threshold: float) -> '_Shown':
         """Return a copy without the frames of other scenes."""
         scenes = find_scenes(self.images, threshold=threshold)
-        begin = max(start for start in scenes[:-1] if start <= self.number)
-        end = min(stop for stop in scenes[1:] if stop > self.number)
-        return _Shown(self.around[begin:end], self.number - begin)
+        part = next(parts_of(scenes, self.number, self.number + 1))
+        return _Shown(self.around[part.scene_start : part.scene_stop], self.number - part.scene_start)
 
     def scaled_like(self, whole: '_Shown', size: tuple[int, int]) -> tuple[int, int]:
         """Return the output size (H, W) of this crop, given the output size of the whole frame."""
