@@ -5,14 +5,14 @@ from pathlib import Path
 from statistics import fmean
 
 from runs import markdown
-from tables import COLUMNS, Row, grouped, rating_table, read_csv, score_table
+from tables import COLUMNS, RATERS, Row, grouped, rating_table, read_csv, score_table
 from tasks import BLENDED, PREVIOUS, VALIDATION
 
 RESULTS = Path(__file__).with_name('results')
 _HEADLINE = {
     'IMDN': 'IMDN, a single-image rival',
     'edvr-s-pixel': 'edvr-s-pixel',
-    'recipe': "edvr-s with the paper's recipe",
+    'recipe': 'EDVR with the unchanged recipe',
     'edvr-s-paper': 'edvr-s-paper',
     'edvr-s-learned': 'edvr-s-learned',
     'Official weights': 'Official BasicVSR',
@@ -22,11 +22,10 @@ _HEADLINE = {
 }
 _ABLATIONS = {
     'Starting model': 'edvr-s-pixel',
-    'recipe 30000': 'Recipe, 30,000 iterations',
-    'recipe 5000': 'Recipe, 5,000 iterations',
-    'recipe_no_relation 5000': '- relation loss',
-    'recipe_restored_neighbors 5000': '+ restored neighbors',
-    'recipe_antialiased 5000': '+ remedy',
+    'recipe 5000': 'Recipe',
+    'recipe_no_relation 5000': 'No relation loss',
+    'recipe_restored_neighbors 5000': 'Restored neighbors',
+    'recipe_antialiased 5000': 'Remedy',
 }
 
 
@@ -37,11 +36,12 @@ def doc_table(files: str, view: str | None) -> str:
     if view == 'headline':
         return mean_table(rows, 'Vid4', _HEADLINE, ('lpips', 'dists', 'psnr', 'tof'))
     if view == 'ablations':
-        return mean_table(rows, VALIDATION, _ABLATIONS, ('lpips', 'psnr', 'mosaic', 'chroma_noise', 'color_drift'))
+        return mean_table(rows, VALIDATION, _ABLATIONS, ('lpips', 'dists', 'psnr', 'chroma_noise', 'color_drift'))
     if view == 'changes':
         return change_table(list(tables.values()))
     if files.endswith('ratings.csv'):
-        return rating_table([_against_baseline(row) for row in rows])
+        comparisons = grouped(map(_against_baseline, rows), 'method', 'rival').values()
+        return rating_table([row for each in comparisons if len(grouped(each, 'rater')) >= RATERS for row in each])
     if view == 'tasks':
         rows = [row for file, each in tables.items() for row in _first_set(Path(file).parent.name, each)]
     return score_table([row for each in grouped(rows, 'set').values() for row in each]).replace('± ', '±')

@@ -2,7 +2,7 @@
 
 The command downloads the data, and writes the last network to experiments/edvr_s/NAME.safetensors. The scores and
 contact sheets of its checkpoints, on crops of five DAVIS clips, go to results/benchmark/paper_losses/NAME. Run it again
-to resume. If the folder stages contains a part of the run, training continues from there.
+to resume.
 """
 
 import argparse
@@ -18,7 +18,6 @@ from fine_tuning_data import write_clean_clips
 from material import DATA, fetch_material
 from pretrain import HERE, OUTPUT
 from safetensors.torch import save
-from stages import halved, last_iteration, store_stage, unpack_stage
 
 from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.clips.clip_reader import ClipReader
@@ -28,6 +27,7 @@ from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.weights.checkpoint import read_weights
 from dlvr_plugin.weights.model_zoo import resolve_weights
+from dlvr_plugin.weights.training_state import states_in
 
 sys.path.append(str(Path(__file__).parents[2] / 'benchmarks' / 'quality'))
 from artifacts import chroma_noise, color_drift
@@ -96,6 +96,11 @@ def result_of(name: str) -> Path:
     return OUTPUT / f'{name}.safetensors'
 
 
+def last_iteration(experiment: Path) -> int:
+    """Return the iteration of the newest training state, or 0 if there is none."""
+    return next((int(each.stem) for each in states_in(experiment / 'training_states')), 0)
+
+
 def prepare_data(name: str, host: str) -> None:
     """Write the validation clips, and the LMDB datasets of the training data ``name``, unless they exist."""
     davis = yaml.safe_load(OTHER_SOURCES.read_bytes())['sources']
@@ -113,8 +118,6 @@ def train(name: str, args: argparse.Namespace) -> None:
         train(experiment.t, args)
     options, overrides = yaml.safe_load(experiment.option_file.read_bytes()), experiment.overrides(name)
     check_origin(folder, [hash_file(resolve_weights(experiment.start)), options, overrides])
-    if (stage := HERE / 'stages' / f'{name}.pth').exists():
-        unpack_stage(stage, folder)
     if last_iteration(folder) < experiment.iterations:
         prepare_data(experiment.data, args.mirror)
         overrides.append(f'num_gpu={int(args.device == "cuda")}')
@@ -125,8 +128,10 @@ def train(name: str, args: argparse.Namespace) -> None:
     weights = read_weights(folder / f'models/net_{"g" if experiment.score_every else "t"}_{experiment.iterations}.pth')
     if experiment.start != _EDVR:
         content = save(weights)  # rounding would change the frozen layers, whose features the tests share
+    elif experiment.score_every:
+        content = pack(name, weights, pretraining_of(_EDVR))
     else:
-        content = pack(name, weights, pretraining_of(_EDVR)) if experiment.score_every else save(halved(weights))
+        content = save({key: x.half().contiguous() if x.is_floating_point() else x for key, x in weights.items()})
     make_folder(OUTPUT)
     write_outputs({result_of(name): content})
     print(f'Wrote {result_of(name)}.')
@@ -145,19 +150,14 @@ def score(name: str, args: argparse.Namespace) -> None:
 
 
 def run(args: argparse.Namespace) -> None:
-    """Train or store each named experiment, and score it."""
+    """Train each named experiment, and score it."""
     apply_patches()
     for name in args.names:
-        if args.store:
-            store_stage(Path('experiments', name), HERE / 'stages' / f'{name}.pth')
-        else:
-            train(name, args)
+        train(name, args)
         score(name, args)
 
 
 if __name__ == '__main__':
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument('names', nargs='+', choices=EXPERIMENTS, metavar='NAME', help=', '.join(EXPERIMENTS))
-    text = 'do not train, but write the newest checkpoint to the folder stages, to continue on another machine'
-    parser.add_argument('--store', action='store_true', help=text)
     sys.exit(exit_code_of(lambda: run(parse_flags(parser))))
