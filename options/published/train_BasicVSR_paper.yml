@@ -4,6 +4,7 @@
 # Cache each folder of training clips, and train T first:
 #   python scripts/benchmarks/quality/cache_basicvsr.py WEIGHTS CLIPS datasets/paper_clips_cache --restored
 #   python -m basicsr.train -opt options/published/train_BasicVSR_paper_T.yml --auto_resume
+# On a small EDVR, these settings draw a colored grid and tint textured areas. docs/train.md has the remedy.
 name: train_BasicVSR_paper
 imports: [options/published/basicvsr_cache.py]
 model_type: DiscriminativeSpaceModel

@@ -3,7 +3,7 @@
 # options/train/EDVR/train_EDVR_M_x4_SR_REDS4_DiscriminativeSpace.yml. The generator, the data and the batch are smaller,
 # and T's own phase has 20,000 iterations instead of 100,000.
 # Run it with: python scripts/bundled_model/edvr_s/paper_losses.py recipe
-# On a small EDVR, these settings draw a faint colored grid and tint textured areas. To reduce both, set random_shift
+# On a small EDVR, these settings draw a colored grid and tint textured areas. To reduce both, set random_shift
 # to 16, and add to train: perceptual_opt: {type: AntialiasingLoss, loss_weight: 0.01}
 name: train_EDVR_S_paper_recipe
 model_type: DiscriminativeSpaceModel

@@ -215,6 +215,7 @@ def test_snippet_turns_a_pixel_file_into_one_with_all_three_losses(page):
     opt['train'].update(snippet['train'])
     assert find_problems(opt, is_train=True)[1] == []
     assert (opt['datasets']['train']['type'], opt['train']['tsa_iter']) == ('REDSRecurrentDataset', None)
+    assert (opt['train']['total_iter'], opt['train']['optim_g']['lr']) == (2000, 1e-5)
 
 
 def _merge(opt: dict, part: dict) -> dict:

@@ -42,3 +42,8 @@ def test_arguments_out_of_range_are_rejected(name, value):
 def test_window_gives_the_loss_of_its_center_frame():
     output, window, loss = torch.rand(2, 3, 32, 32), torch.rand(2, 5, 3, 32, 32), AntialiasingLoss(l1_weight=1.0)
     assert loss(output, window) == loss(output, window[:, 2]) == loss(output[:, None], window)
+
+
+def test_error_names_the_shape_of_the_whole_window():
+    with pytest.raises(InvalidValueError, match=r'\(2, 5, 1, 32, 32\)'):
+        AntialiasingLoss()(torch.rand(2, 3, 32, 32), torch.rand(2, 5, 1, 32, 32))

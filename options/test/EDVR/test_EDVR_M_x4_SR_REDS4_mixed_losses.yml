@@ -1,5 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
 # Test the result of train_EDVR_M_x4_SR_REDS4_mixed_losses.yml.
+# With DLVR_PATCHES=0, remove the metric tof. BasicSR then also requires a GPU.
 name: test_EDVR_M_x4_SR_REDS4_mixed_losses
 model_type: EDVRModel
 scale: 4

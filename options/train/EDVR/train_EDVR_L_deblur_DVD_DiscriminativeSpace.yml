@@ -4,7 +4,7 @@
 # from the new data. docs/train.md describes a control.
 # Download the weights first: dlvr models --download edvr-l-deblur
 # This file has run only for a few iterations, with random weights and a small stand-in for the data.
-# In 4x super-resolution, these losses draw a faint colored grid and tint textured areas. docs/train.md has the remedy:
+# In 4x super-resolution, these losses draw a colored grid and tint textured areas. docs/train.md has the remedy:
 # random_shift: 16, and AntialiasingLoss as perceptual_opt. It is untested for deblurring.
 name: train_EDVR_L_deblur_DVD_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel

@@ -2,7 +2,7 @@
 # Fine-tune BasicSR's official EDVR-M (x4) with the paper's settings (section 4.1). scripts/reproduce_paper.py runs it.
 # Differences: REDS4 replaces the paper's test set, val_sharp, and the paper probably uses the larger EDVR-L.
 # This file has not been run at full size. docs/results.md compares smaller runs with the paper.
-# On a small EDVR, these settings draw a faint colored grid and tint textured areas. To reduce both, set random_shift
+# On a small EDVR, these settings draw a colored grid and tint textured areas. To reduce both, set random_shift
 # to 16, and add to train: perceptual_opt: {type: AntialiasingLoss, loss_weight: 0.01}
 name: train_EDVR_M_x4_SR_REDS4_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
