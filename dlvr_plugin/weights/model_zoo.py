@@ -20,6 +20,7 @@ BASE = 'dlvr_base'
 """The key in the metadata of a safetensors file that names the published model with its remaining layers."""
 FINETUNED_FOLDER = Path(__file__).with_name('finetuned')
 EDVR_FOLDER = Path(__file__).with_name('edvr_s')
+_T_IN_CHECKOUT = Path('dlvr_plugin/losses/bundled_t.safetensors')
 OVD_FOLDER = Path(__file__).with_name('ovd_s')
 RESTORERS_FOLDER = Path(__file__).parents[1] / 'inference' / 'bundled'  # users' option files contain this path
 
@@ -209,7 +210,12 @@ def is_model_name(path: str | Path) -> bool:
 
 
 def resolve_weights(path: str | Path) -> Path:
-    """Return the file for a model name, which may start a download (see ``fetch_model``). A path is not changed."""
+    """Return the file for a model name, which may start a download (see ``fetch_model``), or for a path.
+
+    Option files give the bundled T's path in the checkout. Elsewhere, that path refers to the installed file.
+    """
+    if Path(path) == _T_IN_CHECKOUT and not os.path.lexists(path):
+        return Path(__file__).parents[2] / _T_IN_CHECKOUT
     if not is_model_name(path):
         return Path(path)
     return fetch_model(str(path)) if str(path) in NAMED_MODELS else bundled_file(str(path))

@@ -11,7 +11,7 @@ import torch
 from basicsr.archs.basicvsr_arch import BasicVSR
 from basicsr.data.data_util import read_img_seq
 from basicsr.utils import tensor2img
-from safetensors.torch import load_file
+from safetensors.torch import load_file, save
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import CheckpointError, DataError
@@ -121,3 +121,12 @@ def test_quota_page_is_not_reported_as_a_corrupt_file(server, monkeypatch):
     server.response = b'HTTP/1.0 200 OK\r\nContent-Type: text/html; charset=utf-8\r\n\r\n<html>Too many users</html>'
     with pytest.raises(DataError, match='quota.*Baidu'):
         read_weights(BASICVSR)
+
+
+def test_demo_file_finds_the_bundled_t_outside_the_checkout(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    path = Path(read_options(REPOSITORY / 'options/demo/train_paper.yml')['path']['pretrain_network_t'])
+    assert read_weights(path).keys() == load_file(REPOSITORY / path).keys()
+    path.parent.mkdir(parents=True)
+    path.write_bytes(save({'own': torch.ones(1)}))
+    assert list(read_weights(path)) == ['own']
