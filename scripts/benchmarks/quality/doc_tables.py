@@ -9,6 +9,7 @@ from tables import COLUMNS, RATERS, Row, grouped, rating_table, read_csv, score_
 from tasks import BLENDED, PREVIOUS, VALIDATION
 
 RESULTS = Path(__file__).with_name('results')
+_MAIN_SCORES = ('lpips', 'dists', 'psnr', 'tof')
 _HEADLINE = {
     'IMDN': 'IMDN, a single-image rival',
     'edvr-s-pixel': 'edvr-s-pixel',
@@ -30,13 +31,15 @@ _ABLATIONS = {
 
 
 def doc_table(files: str, view: str | None) -> str:
-    """Format CSV files, separated by commas, in full or as 'headline', 'ablations', 'tasks' or 'changes'."""
+    """Format CSV files, separated by commas, in full or in the view that a page names."""
     tables = {each: read_csv(RESULTS / each) for each in files.split(',')}
     rows = [row for each in tables.values() for row in each]
     if view == 'headline':
-        return mean_table(rows, 'Vid4', _HEADLINE, ('lpips', 'dists', 'psnr', 'tof'))
+        return mean_table(rows, 'Vid4', _HEADLINE, _MAIN_SCORES)
     if view == 'ablations':
         return mean_table(rows, VALIDATION, _ABLATIONS, ('lpips', 'dists', 'psnr', 'chroma_noise', 'color_drift'))
+    if view == 'deblurring':
+        return mean_table(rows, 'REDS', {row['method']: row['method'] for row in rows}, _MAIN_SCORES)
     if view == 'changes':
         return change_table(list(tables.values()))
     if files.endswith('ratings.csv'):
@@ -75,7 +78,7 @@ def change_table(tables: Sequence[Sequence[Row]]) -> str:
         start, *others = (method for (method,) in grouped(rows, 'method'))
         for method in others:
             cells = []
-            for key in ('lpips', 'dists', 'psnr', 'tof'):
+            for key in _MAIN_SCORES:
                 pairs = ((_mean(clips[start, name], key), _mean(clips[method, name], key)) for name in sets)
                 changes = (f'{b - a:+.2f}' if key == 'psnr' else f'{100 * (b / a - 1):+.0f}' for a, b in pairs)
                 cells.append(', '.join(changes))
