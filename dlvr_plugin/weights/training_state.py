@@ -11,7 +11,7 @@ from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.filesystem.regular_files import hash_open, open_regular
 from dlvr_plugin.core.filesystem.removal import is_plain_file, remove_own
 from dlvr_plugin.weights.checkpoint import read_checkpoint, write_checkpoint
-from dlvr_plugin.weights.model_zoo import is_model_name
+from dlvr_plugin.weights.model_zoo import is_model_name, resolve_weights
 
 
 def states_in(folder: Path) -> list[Path]:
@@ -133,7 +133,11 @@ def load_resume_state(
     paths.update({key: 'params' if key in saved else given for key, given in opt['path'].items() if 'param_key' in key})
     opt['path'].update({**paths, 'models': opt['path']['models']})
     for key, value in opt['path'].items():
-        if key.startswith('pretrain_network_') and value and not (Path(value).is_file() or is_model_name(value)):
+        if (
+            key.startswith('pretrain_network_')
+            and value
+            and not (is_model_name(value) or resolve_weights(value).is_file())
+        ):
             raise CheckpointError(
                 f'path.{key}: the checkpoint {value} for iteration {state["iter"]} is missing. Resume from a different '
                 'training state.'

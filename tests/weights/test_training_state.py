@@ -138,3 +138,13 @@ def test_resume_keeps_param_key_of_ignored_networks(tmp_path):
     opt['path'].update(ignore_resume_networks=['network_g'], pretrain_network_g=str(tmp_path / 'net_g_20.pth'))
     load_resume_state(opt)
     assert [opt['path'][f'param_key_{letter}'] for letter in 'gt'] == ['params_ema', 'params']
+
+
+def test_resume_finds_an_ignored_bundled_t_outside_the_checkout(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    write_state(tmp_path, 20)
+    opt = options(tmp_path)
+    opt['path'].update(
+        ignore_resume_networks=['network_t'], pretrain_network_t='dlvr_plugin/losses/bundled_t.safetensors'
+    )
+    assert load_resume_state(opt)['iter'] == 20
