@@ -51,7 +51,7 @@ train:
 
   pixel_opt:
     type: HuberLoss
-    loss_weight: 50.0  # chosen on EDVR; with BasicVSR, 10 tested better (docs/results.md#mixing)
+    loss_weight: 50.0  # chosen on EDVR; with BasicVSR, raters prefer 10 (docs/results.md#mixing)
     delta: 0.01
   perceptual_opt:
     type: DiscriminativeSpaceLoss  # ContentMatchingLoss plus RelationMatchingLoss

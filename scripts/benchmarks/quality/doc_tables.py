@@ -13,7 +13,7 @@ _MAIN_SCORES = ('lpips', 'dists', 'psnr', 'tof')
 _HEADLINE = {
     'IMDN': 'IMDN, a single-image rival',
     'edvr-s-pixel': 'edvr-s-pixel',
-    'recipe': 'EDVR with the unchanged recipe',
+    'recipe': 'EDVR, paper recipe, not shipped',
     'edvr-s-paper': 'edvr-s-paper',
     'edvr-s-learned': 'edvr-s-learned',
     'Official weights': 'Official BasicVSR',
