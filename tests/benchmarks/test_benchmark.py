@@ -80,7 +80,7 @@ def test_scores_use_the_documented_frames_of_each_clip(tmp_path, pixel_tokens):
         (found,) = scores.score_set(tmp_path / 'gt', [tmp_path / 'restored'], networks, tmp_path / 'journal')
     assert found['psnr'] == mean(lambda a, b: calculate_psnr(a, b, 8), {'4': (1, 2), '5': (1, 2, 3)})
     assert found['dists'] == mean(lambda a, b: dists(a, b, random_weights=True), {'4': (1, 2), '5': (2,)})
-    assert set(found) == set(tables.COLUMNS) - {'minutes', 'psnr_y'}
+    assert set(found) == set(tables.COLUMNS) - {'minutes', 'psnr_y', 'chroma_noise', 'color_drift'}
 
 
 @pytest.mark.slow
