@@ -66,10 +66,11 @@ class AntialiasingLoss(nn.Module):
             InvalidValueError: If the arguments are swapped, or their shapes differ or are not supported.
         """
         check_order('AntialiasingLoss', output, gt)
-        given, gt = gt.shape, target_of('AntialiasingLoss', output, gt)
+        gt_shape = tuple(gt.shape)
+        gt = target_of('AntialiasingLoss', output, gt)
         if output.shape != gt.shape or gt.dim() not in (4, 5) or min(gt.shape[-2:]) < MIN_SIZE:
             raise InvalidValueError(
-                f'AntialiasingLoss got the shapes {tuple(output.shape)} and {tuple(given)}. Pass images (B, C, H, W) '
+                f'AntialiasingLoss got the shapes {tuple(output.shape)} and {gt_shape}. Pass images (B, C, H, W) '
                 f'or clips (B, T, C, H, W) of the same shape, with at least {MIN_SIZE}x{MIN_SIZE} pixels. For images, '
                 'the ground truth can also be a window (B, T, C, H, W).'
             )

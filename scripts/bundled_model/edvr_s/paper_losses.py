@@ -76,7 +76,7 @@ EXPERIMENTS = {
 }
 
 
-class Checkpoints(WholeNetworks):
+class ColorValidation(WholeNetworks):
     """A comparison on the validation clips that also measures colored patterns and casts, which Mosaic ignores."""
 
     def score(self, models: Sequence[Model]) -> list[Row]:
@@ -145,7 +145,7 @@ def score(name: str, args: argparse.Namespace) -> None:
     files = {each: folder / f'models/net_g_{each}.pth' for each in range(step, last_iteration(folder) + 1, step)}
     models = [Model(f'{name} {iteration}', file) for iteration, file in files.items() if file.exists()]
     task = replace(TASK, name='paper_losses', cached=None, sets={VALIDATION: _VALIDATION_CLIPS})
-    comparison = Checkpoints(task, argparse.Namespace(**{**vars(args), 'mode': name}))
+    comparison = ColorValidation(task, argparse.Namespace(**{**vars(args), 'mode': name}))
     comparison.report([Model(START, resolve_weights(EXPERIMENTS[name].start)), *models], with_pairs=False)
 
 
