@@ -9,6 +9,7 @@ from torch import Tensor, nn
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built, FieldsOf, annotations_of, check_arguments
 from dlvr_plugin.core.errors import CheckpointError, InvalidTypeError, InvalidValueError
+from dlvr_plugin.losses.narrow_outputs import report_narrow_output
 from dlvr_plugin.losses.target_windows import around_center, is_window_of
 from dlvr_plugin.method._tensors.inputs import check_order
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching, total_loss
@@ -76,6 +77,9 @@ class FrozenMatchingLoss(nn.Module):
             )
         elif gt.dim() == 4:  # (B, C, H, W) -> (B, 1, C, H, W)
             output, gt = output.unsqueeze(1), gt.unsqueeze(1)
+        if output.shape[2] == 1 < gt.shape[2]:  # BasicSR's datasets load gray frames as three equal channels
+            report_narrow_output(self, output[:, 0], gt[:, 0])
+            output = output.expand(-1, -1, gt.shape[2], -1, -1)
         if gt.shape[2] not in (1, output.shape[2]):
             raise InvalidValueError(
                 f'{name} got the shapes {tuple(output.shape)} and {tuple(gt.shape)}, whose channels differ. Pass '

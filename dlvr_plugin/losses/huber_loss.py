@@ -6,6 +6,7 @@ from torch import Tensor, nn
 
 from dlvr_plugin.core.declarations import check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.losses.narrow_outputs import report_narrow_output
 from dlvr_plugin.losses.target_windows import target_of
 from dlvr_plugin.method.paper.huber import Delta, Reduction, Weight, huber_loss
 
@@ -47,15 +48,24 @@ class HuberLoss(nn.Module):
 
         Raises:
             InvalidValueError: If a window has an even number of frames, or the shapes differ in another way. The
-                target is broadcast, except over the frames of a clip. The output is never broadcast.
+                target is broadcast, except over the frames of a clip. The output is broadcast only if it has as many
+                dimensions as the target, as a one-channel output has with gray ground truth in three channels.
         """
         target = target_of('HuberLoss', pred, target)
-        if not _is_unambiguous(pred, target):
+        if not _is_unambiguous(_widened(pred, target), target):
             raise InvalidValueError(
                 f'HuberLoss got the shapes {tuple(pred.shape)} and {tuple(target.shape)}, and would compare the wrong '
                 'values. Pass ground truth with the frames, channels and size of the output.'
             )
+        if pred.dim() == target.dim():
+            report_narrow_output(self, pred, target)
         return self.loss_weight * huber_loss(pred, target, weight, delta=self.delta, reduction=self.reduction)
+
+
+def _widened(pred: Tensor, target: Tensor) -> Tensor:
+    if pred.dim() != target.dim():  # the axes would not line up, so samples would be compared with each other
+        return pred
+    return pred.expand([b if a == 1 else a for a, b in zip(pred.shape, target.shape, strict=True)])
 
 
 def _is_unambiguous(pred: Tensor, target: Tensor) -> bool:

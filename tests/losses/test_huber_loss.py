@@ -71,7 +71,8 @@ def test_restored_frame_with_a_time_axis_is_compared_with_its_center_frame(frame
 @pytest.mark.parametrize(
     ('output', 'gt'),
     [
-        ((1, 1, 8, 8), (1, 3, 8, 8)),
+        ((1, 2, 8, 8), (1, 3, 8, 8)),
+        ((2, 8, 8), (2, 1, 8, 8)),
         ((1, 5, 3, 8, 8), (1, 3, 8, 8)),
         ((2, 5, 3, 8, 8), (2, 1, 3, 8, 8)),
         ((2, 2, 3, 8, 8), (2, 3, 8, 8)),
