@@ -5,7 +5,7 @@ also record the result of ``train.freeze_g``, because a fork's own loop assigns 
 """
 
 import functools
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +13,8 @@ from dlvr_plugin.core.basicsr_api import from_basicsr, get_logger
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.weights.checkpoint import read_checkpoint, write_checkpoint
 from dlvr_plugin.weights.held_losses import loss_states_of, restore_losses
+
+_resuming: dict[int, list[Any]] = {}  # by the id of a model that is resuming: its saved losses, once they are found
 
 
 def install(model_class: type | None = None) -> None:
@@ -33,13 +35,16 @@ def _wrapped(original: Callable[..., Any], wrapper: Callable[..., Any]) -> Calla
     return method
 
 
-def _save(original: Callable[..., Any], self: Any, *args: Any, **kwargs: Any) -> Any:
-    if self.opt.get('rank') or not (additions := additions_to_state(self)):
+def _save(original: Callable[..., Any], self: Any, /, *args: Any, **kwargs: Any) -> Any:
+    opt = found if isinstance(found := getattr(self, 'opt', None), Mapping) else {}
+    if opt.get('rank') or not (additions := additions_to_state(self)):
         return original(self, *args, **kwargs)
-    folder = Path(self.opt['path']['training_states'])
-    before = _states_in(folder)
+    if not (folder := (opt.get('path') or {}).get('training_states')):
+        get_logger().warning('The loss network T was not saved, because the model has no path.training_states.')
+        return original(self, *args, **kwargs)
+    before = _states_in(Path(folder))
     result = original(self, *args, **kwargs)
-    for path, _ in _states_in(folder) - before:
+    for path, _ in _states_in(Path(folder)) - before:
         try:
             if additions.keys() - (state := read_checkpoint(path)).keys():
                 write_checkpoint(path, {**additions, **state})
@@ -65,21 +70,35 @@ def _states_in(folder: Path) -> set[tuple[Path, int]]:
     return {(path, path.stat().st_mtime_ns) for path in folder.glob('*.state') if path.is_file()}
 
 
-def _resume(original: Callable[..., Any], self: Any, resume_state: dict[str, Any], *args: Any, **kwargs: Any) -> Any:
-    if vars(self).get('_is_resuming'):  # a subclass's method, which is also wrapped, has called this one
-        return original(self, resume_state, *args, **kwargs)
-    if (saved := resume_state.get('trained_g')) and saved != _trained_names(self):
-        held = {each for optimizer in self.optimizers for group in optimizer.param_groups for each in group['params']}
-        sizes = (len(group['params']) for each in resume_state['optimizers'] for group in each['param_groups'])
-        if not held.issuperset(self.net_g.parameters()) or len(held) != sum(sizes):
+def _resume(original: Callable[..., Any], self: Any, /, *args: Any, **kwargs: Any) -> Any:
+    """Restore the losses after the outermost call. A subclass's method, which is also wrapped, may call its base's."""
+    is_outermost = id(self) not in _resuming
+    states = _resuming.setdefault(id(self), [])
+    try:
+        if not states and (state := _find_state([*args, *kwargs.values()])) is not None:
+            _check_frozen_layers(self, state)
+            states.append(state.get('losses', {}))  # now, because a fork may empty the state to free its memory
+        result = original(self, *args, **kwargs)
+    finally:
+        if is_outermost:
+            del _resuming[id(self)]
+    if is_outermost:
+        restore_losses(self, states[0] if states else {})
+    return result
+
+
+def _find_state(arguments: list[Any]) -> Mapping[str, Any] | None:
+    """Return the training state by its content, because a fork may rename or reorder the arguments, or pass a path."""
+    mappings = (each for each in arguments if isinstance(each, Mapping))
+    return next((each for each in mappings if each.keys() & {'losses', 'trained_g', 'optimizers'}), None)
+
+
+def _check_frozen_layers(model: Any, state: Mapping[str, Any]) -> None:
+    if (saved := state.get('trained_g')) and saved != _trained_names(model):
+        held = {each for optimizer in model.optimizers for group in optimizer.param_groups for each in group['params']}
+        sizes = (len(group['params']) for each in state['optimizers'] for group in each['param_groups'])
+        if not held.issuperset(model.net_g.parameters()) or len(held) != sum(sizes):
             raise CheckpointError(
-                f'train.freeze_g is {self.opt["train"].get("freeze_g")}, but the saved optimizer belongs to other '
+                f'train.freeze_g is {model.opt["train"].get("freeze_g")}, but the saved optimizer belongs to other '
                 'layers. Restore the earlier value, or start a new run from the saved weights.'
             )
-    self._is_resuming = True
-    try:
-        result = original(self, resume_state, *args, **kwargs)
-    finally:
-        del self._is_resuming
-    restore_losses(self, resume_state.get('losses', {}))
-    return result

@@ -2,6 +2,7 @@
 
 import functools
 import sys
+from contextlib import suppress
 from typing import Any
 
 from dlvr_plugin.core.basicsr_api import from_basicsr, get_logger, is_missing, source_of
@@ -18,13 +19,19 @@ def install() -> None:
     original = model.__init__
 
     @functools.wraps(original)
-    def initialize(self: Any, *args: Any, **kwargs: Any) -> None:
-        original(self, *args, **kwargs)
-        if isinstance(opt := getattr(self, 'opt', None), dict) and opt.get('is_train'):
-            warn_of_drowned_losses(opt)
-            found = decide_capabilities(opt, source_of(sys.modules['__main__']), type(self))
-            frozen = (f'train.{key}' for key in ('freeze_g', 'freeze_norm_g') if (opt.get('train') or {}).get(key))
-            for key in sorted({*found.loop_options, *frozen} - {*found.left_to_fork}):
-                get_logger().warning(f'dlvr_plugin: {key} has no effect in a fork without registries. Remove it.')
+    def initialize(self: Any, /, *args: Any, **kwargs: Any) -> Any:
+        result = original(self, *args, **kwargs)
+        with suppress(Exception):  # the fork's options may have any form, and a check must not end its run
+            _warn(self)
+        return result
 
     model.__init__ = initialize
+
+
+def _warn(model: Any) -> None:
+    if isinstance(opt := getattr(model, 'opt', None), dict) and opt.get('is_train'):
+        warn_of_drowned_losses(opt)
+        found = decide_capabilities(opt, source_of(sys.modules['__main__']), type(model))
+        frozen = (f'train.{key}' for key in ('freeze_g', 'freeze_norm_g') if (opt.get('train') or {}).get(key))
+        for key in sorted({*found.loop_options, *frozen} - {*found.left_to_fork}):
+            get_logger().warning(f'dlvr_plugin: {key} has no effect in a fork without registries. Remove it.')
