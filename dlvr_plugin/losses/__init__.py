@@ -7,6 +7,7 @@ training loop.
 from dlvr_plugin.losses.adversarial_loss import GanType, discriminator_lead, discriminator_loss, generator_loss
 from dlvr_plugin.losses.amplitude_loss import AmplitudeLoss
 from dlvr_plugin.losses.antialiasing_loss import AntialiasingLoss
+from dlvr_plugin.losses.combined_loss import CombinedLoss
 from dlvr_plugin.losses.discriminative_space_loss import DiscriminativeSpaceLoss
 from dlvr_plugin.losses.huber_loss import HuberLoss
 from dlvr_plugin.losses.lpips_loss import LPIPSLoss
@@ -22,6 +23,7 @@ from dlvr_plugin.method.recipes.random_shift import shift_at_random
 __all__ = [
     'AmplitudeLoss',
     'AntialiasingLoss',
+    'CombinedLoss',
     'ContentMatchingLoss',
     'DiscriminativeSpaceLoss',
     'FeatureMatching',

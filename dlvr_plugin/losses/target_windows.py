@@ -1,8 +1,14 @@
 """Lets a loss compare one restored frame with a ground-truth window (B, T, C, H, W), without broadcasting."""
 
-from torch import Tensor
+from torch import Tensor, nn
 
 from dlvr_plugin.core.errors import InvalidValueError
+
+
+def accepts_windows(loss: nn.Module) -> bool:
+    """Return the loss's ``accepts_windows``. A subclass with its own ``forward`` does not inherit it."""
+    owner = next(each for each in (loss, *type(loss).__mro__) if {'accepts_windows', 'forward'} & vars(each).keys())
+    return bool(vars(owner).get('accepts_windows'))
 
 
 def is_window_of(output: Tensor, gt: Tensor) -> bool:

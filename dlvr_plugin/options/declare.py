@@ -95,7 +95,8 @@ def _fields_of(markers: Sequence[Any], **arguments: Any) -> dict[str, Option]:
 def _option_of(annotation: Any) -> Option:
     """Convert a type annotation to an ``Option``.
 
-    Dataclasses, and mappings annotated with ``Built`` or ``FieldsOf``, get a nested schema.
+    Dataclasses, and mappings annotated with ``Built`` or ``FieldsOf``, get a nested schema. So does each entry of a
+    list that is annotated with ``Built``.
     """
     markers = markers_of(annotation)
     parts = [annotation]
@@ -105,6 +106,8 @@ def _option_of(annotation: Any) -> Option:
     kinds = [part for part in parts if dataclasses.is_dataclass(part)]
     content: Section | Variants | None = None
     if built := next((marker for marker in markers if isinstance(marker, Built)), None):
+        if markers_of(annotation) and get_origin(get_args(annotation)[0]) is Sequence:
+            return Option(annotation, entries=BUILT[built.what])
         content = BUILT[built.what]()
     elif fields := _fields_of(markers):
         content = Section(fields)

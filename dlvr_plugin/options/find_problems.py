@@ -7,7 +7,7 @@ from typing import Any
 
 from dlvr_plugin.core.system import unused_gpu_problem
 from dlvr_plugin.core.typed_values import show_number
-from dlvr_plugin.options.loss_checks import find_drowned_losses, find_loop_arguments
+from dlvr_plugin.options.loss_checks import find_drowned_losses, find_loop_arguments, find_wrong_weights
 from dlvr_plugin.options.problems import KeyPath, OptionsError, Problem, dotted, format_report
 from dlvr_plugin.options.run import run_options
 from dlvr_plugin.options.set_names import distinct_names
@@ -30,7 +30,7 @@ def find_problems(
     checked, problems = check_types(opt, is_train=is_train)
     if not problems:
         problems = [Problem(key, message) for key, message in _find_wrong_numbers(checked, num_gpu)]
-        problems += find_loop_arguments(checked)
+        problems += [*find_loop_arguments(checked), *find_wrong_weights(checked)]
     return checked, problems
 
 

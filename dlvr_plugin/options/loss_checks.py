@@ -4,13 +4,14 @@ BasicSR's scripts also use these checks, so the options may be invalid, and Basi
 """
 
 import inspect
+import math
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.registries import DATASET_REGISTRY, LOSS_REGISTRY, MODEL_REGISTRY, is_of_plugin
-from dlvr_plugin.options.problems import Problem, dotted, sections_in, value_at
+from dlvr_plugin.options.problems import KeyPath, Problem, dotted, typed_sections, value_at
 
 # The factor by which a pixel loss may outweigh one of the plugin's losses. The factor of a mean is visible in the file.
 _LARGEST_RATIO = {'sum': 100, 'mean': 10_000}
@@ -34,6 +35,8 @@ _STOCK_MODELS = (
 )
 _STOCK_SLOTS = ('pixel_opt', 'perceptual_opt', 'ldl_opt', 'warp_opt', 'pingpong_opt')
 
+_Losses = Mapping[KeyPath, tuple[Any, dict[str, Any]]]  # the class and the arguments of each loss section
+
 
 def warn_of_drowned_losses(opt: Mapping[str, Any]) -> None:
     """Log a warning for each option that makes one of the plugin's losses ineffective."""
@@ -44,19 +47,21 @@ def warn_of_drowned_losses(opt: Mapping[str, Any]) -> None:
 def find_drowned_losses(opt: Mapping[str, Any]) -> Iterator[Problem]:
     """Yield a warning for each pixel loss, EMA, warm-up or period that makes training or a loss ineffective."""
     losses = dict(_losses_in(opt))
-    victims = dict(_plugin_weights(opt, losses))
+    victims = list(_plugin_weights(opt, losses))
     yield from _find_slow_schedules(opt)
     yield from _find_wrong_periods(opt, losses)
-    if any(weight and not name.startswith('train.pixel_opt') for name, weight in victims.items()):
+    if any(weight and not _is_pixel_term(key, losses) for key, _, weight in victims):
         yield from _find_long_warmup(opt)
-    for key, section in sections_in({'train': opt.get('train')}):
+    for key, section in typed_sections({'train': opt.get('train')}):
         arguments = losses[key][1] if key in losses else section  # some forks do not register their losses
         is_psnr, reduction = 'psnr' in section['type'].lower(), str(arguments.get('reduction'))
         if not is_psnr and reduction not in _LARGEST_RATIO:
             continue
         weight, count = _number(arguments.get('loss_weight')), _values_per_batch(opt) if reduction == 'sum' else 1
+        factor = _outer_weight(opt, key)
+        shown = f'{weight:g}' if factor == 1 else f'{weight:g}, which CombinedLoss multiplies by {factor:g}'
         limit = _LARGEST_RATIO['sum'] / _PSNR_GRADIENT if is_psnr else _LARGEST_RATIO[reduction]
-        names = [name for name, each in victims.items() if 0 < each * limit < weight * count]
+        names = [name for _, name, each in victims if 0 < each * limit < factor * weight * count]
         if not names:
             continue
         effect = f'{" and ".join(names)} will have almost no effect'
@@ -69,15 +74,53 @@ def find_drowned_losses(opt: Mapping[str, Any]) -> Iterator[Problem]:
         elif reduction == 'sum':
             name = 'reduction'
             message = (
-                f'is sum, so this loss adds up about {count:,} values with loss_weight {weight:g}. The losses of the '
+                f'is sum, so this loss adds up about {count:,} values with loss_weight {shown}. The losses of the '
                 f'plugin are means, so {effect}. Set reduction: mean and a loss_weight of about 1.'
             )
         else:
-            name, message = 'loss_weight', f'is {weight:g}, so {effect}. Give the losses weights of a similar size.'
-        yield Problem((*key.split('.'), name), message, is_harmless=True)
+            name, message = 'loss_weight', f'is {shown}, so {effect}. Give the losses weights of a similar size.'
+        yield Problem((*key, name), message, is_harmless=True)
 
 
-def _find_wrong_periods(opt: Mapping[str, Any], losses: Mapping[str, tuple[Any, dict[str, Any]]]) -> Iterator[Problem]:
+def outermost_loss(opt: Mapping[str, Any], key: KeyPath) -> KeyPath:
+    """Return the key of the loss that the model builds: the outermost ``CombinedLoss`` around ``key``, or ``key``."""
+    return outermost_loss(opt, key[:-2]) if _is_combined(opt, key) else key
+
+
+def _is_combined(opt: Mapping[str, Any], key: KeyPath) -> bool:
+    """Return True if a key is an entry of a ``CombinedLoss``."""
+    loss = _registered(LOSS_REGISTRY, value_at(opt, (*key[:-2], 'type')))
+    return key[-2:-1] == ('losses',) and isinstance(key[-1], int) and _is_sum(loss)
+
+
+def _is_sum(loss: Any) -> bool:
+    """Return True for ``CombinedLoss`` and its subclasses, but not for a fork's class of that name."""
+    return any(is_of_plugin(each) and each.__name__ == 'CombinedLoss' for each in getattr(loss, '__mro__', ()))
+
+
+def _outer_weight(opt: Mapping[str, Any], key: KeyPath) -> float:
+    """Return the product of the weights that each enclosing ``CombinedLoss`` applies to a loss."""
+    if not _is_combined(opt, key):
+        return 1.0
+    outer = key[:-2]
+    weights = (value_at(opt, (*outer, *each)) for each in (('loss_weight',), ('weights', key[-1])))
+    return math.prod(map(_number, weights)) * _outer_weight(opt, outer)
+
+
+def _is_pixel_term(key: KeyPath, losses: _Losses) -> bool:
+    """Return True for the loss in ``pixel_opt``. If that is a sum, only its ``HuberLoss`` is a pixel term."""
+    return key[1] == 'pixel_opt' and ('losses' not in key or losses[key][0].__name__ == 'HuberLoss')
+
+
+def find_wrong_weights(opt: Mapping[str, Any]) -> Iterator[Problem]:
+    """Yield an error for each ``CombinedLoss`` whose weights and losses differ in number. The types must be valid."""
+    for key, (loss, arguments) in _losses_in(opt):
+        entries, weights = arguments.get('losses'), arguments.get('weights')
+        if _is_sum(loss) and isinstance(entries, list) and isinstance(weights, list) and len(weights) != len(entries):
+            yield Problem((*key, 'weights'), f'must have as many entries as losses ({len(entries)}), got {weights}.')
+
+
+def _find_wrong_periods(opt: Mapping[str, Any], losses: _Losses) -> Iterator[Problem]:
     scale = max(_number(opt.get('scale')), 1)
     for key, (loss, arguments) in losses.items():
         period = _number(arguments.get('grid_period'), scale)
@@ -87,7 +130,7 @@ def _find_wrong_periods(opt: Mapping[str, Any], losses: Mapping[str, tuple[Any, 
                 f'is {period:g}, which is not a multiple of the scale, so the penalties miss most of the patterns that '
                 f'upsampling causes. Set grid_period: {scale:g}.'
             )
-            yield Problem((*key.split('.'), 'grid_period'), message, is_harmless=True)
+            yield Problem((*key, 'grid_period'), message, is_harmless=True)
 
 
 def _find_slow_schedules(opt: Mapping[str, Any]) -> Iterator[Problem]:
@@ -139,38 +182,37 @@ def find_loop_arguments(opt: Mapping[str, Any]) -> Iterator[Problem]:
     is_stock_data = is_of_plugin(dataset) or str(getattr(dataset, '__module__', '')).startswith('basicsr.')
     passes_clips = is_stock_data and owners[1] in ('VideoRecurrentModel', 'FRVSRModel')
     for key, (loss, arguments) in _losses_in(opt):
-        if key.removeprefix('train.') not in _STOCK_SLOTS:
+        if dotted(outermost_loss(opt, key)[1:]) not in _STOCK_SLOTS:
             continue
         is_known = _is_plugin_loss(loss) or loss.__module__.startswith('basicsr.')  # others may reduce by themselves
         if arguments.get('reduction') == 'none' and is_known:
             message = f'must be mean, got none, because {model.__name__} requires a scalar loss. Remove reduction.'
-            yield Problem((*key.split('.'), 'reduction'), message)
+            yield Problem((*key, 'reduction'), message)
         if arguments.get('time_dim') == 2 and passes_clips and _is_plugin_loss(loss):
             message = f'must be 1, got 2, because {model.__name__} passes clips as (B, T, C, H, W). Remove time_dim.'
-            yield Problem((*key.split('.'), 'time_dim'), message)
+            yield Problem((*key, 'time_dim'), message)
 
 
-def _losses_in(opt: Mapping[str, Any]) -> Iterator[tuple[str, tuple[Any, dict[str, Any]]]]:
-    """Yield the dotted key of each loss section, with the class and its arguments, including the defaults."""
-    for key, section in sections_in({'train': opt.get('train')}):
+def _losses_in(opt: Mapping[str, Any]) -> Iterator[tuple[KeyPath, tuple[Any, dict[str, Any]]]]:
+    """Yield the key of each loss section, with the class and its arguments, including the defaults."""
+    for key, section in typed_sections({'train': opt.get('train')}):
         if (loss := _registered(LOSS_REGISTRY, section['type'])) is not None:
             defaults = {name: each.default for name, each in inspect.signature(loss).parameters.items()}
             yield key, (loss, {**defaults, **section})
 
 
-def _plugin_weights(
-    opt: Mapping[str, Any], losses: Mapping[str, tuple[Any, dict[str, Any]]]
-) -> Iterator[tuple[str, float]]:
-    """Yield the name of each mean-scaled loss of the plugin, and its weight as a multiple of the default."""
+def _plugin_weights(opt: Mapping[str, Any], losses: _Losses) -> Iterator[tuple[KeyPath, str, float]]:
+    """Yield the key and name of each mean-scaled loss of the plugin, and its weight as a multiple of the default."""
     for key, (loss, arguments) in losses.items():
-        if _is_plugin_loss(loss) and arguments.get('reduction') != 'sum':
+        if _is_plugin_loss(loss) and not _is_sum(loss) and arguments.get('reduction') != 'sum':
             weight = _number(arguments.get('loss_weight')) * _matching_weight(arguments, 'content_weight', 1.0)
-            yield f'{key} ({loss.__name__})', weight
+            yield key, f'{dotted(key)} ({loss.__name__})', weight * _outer_weight(opt, key)
     for base in getattr(_registered(MODEL_REGISTRY, opt.get('model_type')), '__mro__', ()):
         if base.__name__ in _LOSSES_OF_MODELS:
-            name, key, default = _LOSSES_OF_MODELS[base.__name__]
+            name, option, default = _LOSSES_OF_MODELS[base.__name__]
             section = value_at(opt, ('train', name))
-            yield f'train.{name}', _matching_weight(section if isinstance(section, Mapping) else {}, key, default)
+            weight = _matching_weight(section if isinstance(section, Mapping) else {}, option, default)
+            yield ('train', name), f'train.{name}', weight
 
 
 def _matching_weight(section: Mapping[str, Any], key: str, default: float) -> float:

@@ -40,17 +40,24 @@ def dotted(key: KeyPath) -> str:
 def value_at(values: Any, key: KeyPath) -> Any:
     """Return the value at a key path, or None if the key does not exist."""
     for part in key:
+        if isinstance(values, list) and isinstance(part, int):
+            values = dict(enumerate(values))
         values = values.get(part) if isinstance(values, dict) else None
     return values
 
 
 def sections_in(value: Any, key: str = '') -> Iterator[tuple[str, Mapping[str, Any]]]:
     """Recursively yield the dotted key and the contents of every section that has a ``type``."""
+    return ((dotted(path), section) for path, section in typed_sections(value, (key,) if key else ()))
+
+
+def typed_sections(value: Any, key: KeyPath = ()) -> Iterator[tuple[KeyPath, Mapping[str, Any]]]:
+    """Recursively yield the key path and the contents of every section that has a ``type``, also in lists."""
     if isinstance(value, Mapping) and isinstance(value.get('type'), str):
         yield key, value
     for name, each in value.items() if isinstance(value, Mapping) else enumerate(value):
         if isinstance(each, (Mapping, list)):
-            yield from sections_in(each, f'{key}.{name}'.lstrip('.'))
+            yield from typed_sections(each, (*key, name))
 
 
 def advise_on_missing(key: KeyPath) -> str:

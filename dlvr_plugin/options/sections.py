@@ -42,11 +42,15 @@ class Option:
     default: Any = NOT_DECLARED  # set only if the code declares a default
     on_resume: OnResume | None = None  # None inherits the rule of the enclosing section
     section: 'Section | Variants | None' = None  # schema of the nested section; None accepts any keys
+    # Returns the schema of each section in a list. It is called late, because a loss can contain a list of losses.
+    entries: 'Callable[[], Variants] | None' = None
 
     def check(self, value: Any, key: KeyPath, problems: list[Problem]) -> Any:
         """Validate a value and return it converted to the declared type. Errors are appended to ``problems``."""
         if self.section is not None and isinstance(value, dict):
             return self.section.check(value, key, problems)
+        if self.entries is not None and isinstance(value, list) and value:
+            return [self.entries().check(each, (*key, index), problems) for index, each in enumerate(value)]
         try:
             return check_type(value, self.type)
         except MismatchError as mismatch:
@@ -56,7 +60,9 @@ class Option:
 
     def json_schema(self, define: Define) -> JsonSchema:
         """Return the JSON Schema."""
-        if self.section is None:
+        if self.entries is not None:
+            schema = {**json_schema_of(self.type), 'items': self.entries().json_schema(define)}
+        elif self.section is None:
             schema = json_schema_of(self.type)
         else:
             others = [each for each in get_args(self.type) if each is not Mapping]
@@ -181,7 +187,7 @@ class Variants:
         options = {self.key: self.selector}
         for name, option in [each for part in parts for each in part.options.items()]:
             known = options.setdefault(name, replace(option, is_required=False))
-            if (known.type, known.section) != (option.type, option.section):
+            if (known.type, known.section, known.entries) != (option.type, option.section, option.entries):
                 options[name] = Option(doc=option.doc)
         unread = {name: reader for part in parts for name, reader in part.unread.items() if name not in options}
         return Section(options, is_open=any(part.is_open for part in parts), unread=unread)

@@ -13,9 +13,9 @@ from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.registries import LOSS_REGISTRY, is_of_plugin
 from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.options.declare import section_of
-from dlvr_plugin.options.loss_checks import find_loop_arguments
+from dlvr_plugin.options.loss_checks import find_loop_arguments, outermost_loss
 from dlvr_plugin.options.loss_checks import warn_of_drowned_losses as warn_of_drowned_losses
-from dlvr_plugin.options.problems import dotted, sections_in
+from dlvr_plugin.options.problems import dotted, sections_in, typed_sections
 from dlvr_plugin.weights.held_losses import modules_of
 
 
@@ -52,10 +52,10 @@ def reject_misplaced_losses(opt: Mapping[str, Any], model: Any) -> None:
         raise InvalidValueError(f'{dotted(problem.key)} {problem.message}')
     name, read = opt['model_type'], capabilities_of(opt).model_keys
     built = {type(each) for _, each in modules_of(model)}
-    for key, section in sections_in(opt):
+    for path, section in typed_sections(opt):
         if section['type'] not in LOSS_REGISTRY or not is_of_plugin(loss := LOSS_REGISTRY.get(section['type'])):
             continue
-        parts = key.split('.')
+        key, parts = dotted(path), outermost_loss(opt, path)
         is_read = len(parts) == 2 and parts[0] == 'train' and parts[1] in read  # it may be built later
         if loss not in built and not is_read:
             raise InvalidValueError(
@@ -63,7 +63,9 @@ def reject_misplaced_losses(opt: Mapping[str, Any], model: Any) -> None:
             )
         # Without this check, the error would come after init_t_iters iterations.
         if key == 'train.pixel_opt' and get_origin(loss.forward.__annotations__.get('return')) is tuple:
-            raise InvalidValueError(f'{key}: {loss.__name__} returns two values. Move it to train.perceptual_opt.')
+            raise InvalidValueError(
+                f'{key}: {loss.__name__} returns two values. Move it to train.perceptual_opt, or into a CombinedLoss.'
+            )
     used = getattr(getattr(model, 'options', None), 'section', None)
     for key, wanted in (('discriminative_opt', 'DiscriminativeSpaceModel'), ('adversarial_opt', 'AdversarialModel')):
         if (key in opt or (key in opt['train'] and key != used)) and key not in read:

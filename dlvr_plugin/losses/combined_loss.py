@@ -1,0 +1,123 @@
+"""A sum of losses that fits into one loss option of any model."""
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import TYPE_CHECKING, Annotated, Any
+
+from torch import Tensor, nn
+
+from dlvr_plugin.core.declarations import NOT_EMPTY, Built, check_arguments
+from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
+from dlvr_plugin.losses.loss_lookup import build_loss
+from dlvr_plugin.losses.target_windows import accepts_windows, target_of
+from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
+from dlvr_plugin.method.paper.huber import Weight
+
+if TYPE_CHECKING:
+    _Entry = Mapping[str, Any] | Callable[..., Any]
+else:  # the annotations also declare the options, and an option file contains no objects
+    _Entry = Mapping[str, Any]
+
+
+class CombinedLoss(nn.Module):
+    """The sum of several losses, for use as ``pixel_opt``, ``perceptual_opt`` or any other loss option.
+
+    The losses are submodules, so ``state_dict()`` contains the loss network of a ``LearnedPerceptualLoss``.
+
+    Args:
+        losses: The losses, each with its ``type`` and its own options, such as ``loss_weight``. In Python, an entry
+            can also be a module or a function.
+        weights: An extra factor for each loss, for losses that have no weight of their own, or None for factors of 1.
+        loss_weight: Weight of the sum.
+
+    Raises:
+        InvalidValueError: If ``losses`` is empty or names an unknown type, or ``weights`` has another length.
+        InvalidTypeError: If an argument has the wrong type.
+    """
+
+    accepts_windows = True
+
+    def __init__(
+        self,
+        *,
+        losses: Annotated[Sequence[_Entry], NOT_EMPTY, Built('loss')],
+        weights: Sequence[Weight] | None = None,
+        loss_weight: Weight = 1.0,
+    ) -> None:
+        check_arguments(CombinedLoss, {'weights': weights, 'loss_weight': loss_weight})
+        super().__init__()
+        if not isinstance(losses, (list, tuple, nn.ModuleList)):
+            raise InvalidTypeError(f'losses must be a list, such as [{{type: L1Loss}}], got {losses!r:.100}.')
+        if not losses:
+            raise InvalidValueError('losses must not be empty. Add a loss, such as {type: L1Loss}.')
+        self.weights = [1.0] * len(losses) if weights is None else list(weights)
+        if len(self.weights) != len(losses):
+            raise InvalidValueError(f'weights must have as many entries as losses ({len(losses)}), got {weights}.')
+        self.losses = nn.ModuleList(_as_module(each, f'losses[{index}]') for index, each in enumerate(losses))
+        self.loss_weight = loss_weight
+
+    def forward(self, *inputs: Any, **options: Any) -> Tensor:
+        """Call each loss, and add up the results. Both values of a pair of a perceptual and a style loss count.
+
+        Args:
+            *inputs: Usually the output, (B, C, H, W) or (B, T, C, H, W), and ground truth of the same shape. If the
+                ground truth is a window (B, T, C, H, W) for each restored frame, a loss gets only the center frame,
+                unless its ``accepts_windows`` is True. BasicSR's ``PerceptualLoss``, and any loss whose
+                ``accepts_clips`` is False, gets clips as a batch of frames.
+            **options: Passed to every loss, such as the ``weight`` of a mask.
+
+        Returns:
+            A scalar tensor, which also unpacks as BasicSR's pair of a perceptual loss and a style loss.
+
+        Raises:
+            InvalidValueError: If a loss does not return scalars, or no loss returns a value.
+        """
+        terms = []
+        for index, (loss, weight) in enumerate(zip(self.losses, self.weights, strict=True)):
+            result = loss(*_inputs_for(loss, inputs), **options)
+            for value in result if isinstance(result, (tuple, list)) else (result,):
+                if isinstance(value, Tensor) and value.numel() == 1:
+                    terms.append(weight * value.reshape(()))
+                elif isinstance(value, (int, float)):  # some losses return a plain 0 if they have nothing to compare
+                    terms.append(weight * value)
+                elif value is not None:
+                    found = f'the shape {tuple(value.shape)}' if isinstance(value, Tensor) else type(value).__name__
+                    raise InvalidValueError(
+                        f'losses[{index}] of CombinedLoss, {type(loss).__name__}, must return a scalar or a pair of '
+                        f'scalars, got {found}. Set its reduction to mean, or choose another loss.'
+                    )
+        if not isinstance(total := sum(terms), Tensor):
+            raise InvalidValueError('No loss in CombinedLoss returned a tensor. Give one of them a weight above 0.')
+        return as_scalar_loss(self.loss_weight * total)
+
+
+class _Function(nn.Module):
+    """Lets a ``ModuleList`` hold a function."""
+
+    def __init__(self, function: Callable[..., Any]) -> None:
+        super().__init__()
+        self.function = function
+        self.accepts_windows = getattr(function, 'accepts_windows', False)
+        self.accepts_clips = getattr(function, 'accepts_clips', True)
+
+    def forward(self, *inputs: Any, **options: Any) -> Any:
+        return self.function(*inputs, **options)
+
+
+def _as_module(entry: Any, key: str) -> nn.Module:
+    loss = build_loss(entry, key) if isinstance(entry, Mapping) else entry
+    if isinstance(loss, type) or not callable(loss):
+        raise InvalidTypeError(
+            f'{key} must be a section such as {{type: L1Loss}}, or a loss object such as L1Loss(), got {entry!r:.100}.'
+        )
+    return loss if isinstance(loss, nn.Module) else _Function(loss)
+
+
+def _inputs_for(loss: nn.Module, inputs: tuple[Any, ...]) -> tuple[Any, ...]:
+    """Select the center of a window and split clips, if the loss cannot. Other inputs, as of a GAN loss, stay."""
+    if len(inputs) < 2 or not all(isinstance(each, Tensor) for each in inputs[:2]) or accepts_windows(loss):
+        return inputs
+    inputs = (inputs[0], target_of('CombinedLoss', inputs[0], inputs[1]), *inputs[2:])
+    is_vgg = any(each.__name__ == 'PerceptualLoss' for each in type(loss).__mro__)  # each fork has its own copy
+    if getattr(loss, 'accepts_clips', not is_vgg):
+        return inputs
+    return tuple(each.flatten(0, 1) if isinstance(each, Tensor) and each.dim() == 5 else each for each in inputs)
