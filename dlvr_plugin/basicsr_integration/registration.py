@@ -3,6 +3,7 @@
 ``import dlvr_plugin`` imports this module, so everything that needs PyTorch or BasicSR is imported inside a function.
 """
 
+import importlib
 import logging
 import sys
 from collections.abc import Callable
@@ -23,12 +24,22 @@ _has_started = False
 
 
 @garbage_collection_paused()
-def register() -> None:
+def register(package: str = 'basicsr') -> None:
     """Import BasicSR and register the plugin's classes. Calling it again has no effect.
 
     This happens automatically when a program has imported both the plugin and BasicSR. Nothing is registered if BasicSR
     is not installed, or if it is a fork without registries.
+
+    Args:
+        package: The package name of a fork that has renamed ``basicsr``. Such a fork gets only the losses, and its
+            training states include their loss network T. Call this after the fork has registered its own classes.
+
+    Raises:
+        InvalidValueError: If the renamed package has no loss registry or no ``BaseModel``.
     """
+    if package != 'basicsr':
+        _register_in_renamed_fork(package)
+        return
     global _has_started
     _has_started = True
     moved_names.provide_moved_module()
@@ -77,18 +88,50 @@ def _report_missing_patches(record: logging.LogRecord) -> bool:
 @cache
 def _register_losses() -> None:
     """Register the classes that cannot register themselves, because their modules must not import BasicSR."""
-    from torch import nn
-
-    from dlvr_plugin import losses
     from dlvr_plugin.core.registries import ARCH_REGISTRY, LOSS_REGISTRY, register_in
     from dlvr_plugin.method.paper.loss_network import LossNetT
     from dlvr_plugin.method.recipes.texture_network import TextureNetT
 
     register_in(ARCH_REGISTRY)(LossNetT)
     register_in(ARCH_REGISTRY)(TextureNetT)
-    for each in map(vars(losses).get, losses.__all__):
-        if isinstance(each, type) and issubclass(each, nn.Module) and each is not losses.PlainLoss:
-            register_in(LOSS_REGISTRY)(each)
+    for each in _loss_classes():
+        register_in(LOSS_REGISTRY)(each)
+
+
+def _loss_classes() -> list[type]:
+    from torch import nn
+
+    from dlvr_plugin import losses
+
+    classes = (each for each in map(vars(losses).get, losses.__all__) if isinstance(each, type))
+    return [each for each in classes if issubclass(each, nn.Module) and each is not losses.PlainLoss]
+
+
+def _register_in_renamed_fork(package: str) -> None:
+    """Register the losses and make the fork's models save T, without importing ``basicsr``, which may be missing."""
+    from dlvr_plugin.basicsr_integration.patches import loss_states
+    from dlvr_plugin.core.errors import InvalidValueError
+    from dlvr_plugin.losses.loss_lookup import use_registry
+
+    try:
+        models = [importlib.import_module(f'{package}.models.base_model').BaseModel]
+        registry = importlib.import_module(f'{package}.utils.registry').LOSS_REGISTRY
+    except (ModuleNotFoundError, AttributeError) as error:
+        raise InvalidValueError(
+            f'package must be a BasicSR fork with utils.registry.LOSS_REGISTRY and models.base_model.BaseModel, got '
+            f'{package!r}: {error}. Pass the name that the scripts of the fork import.'
+        ) from error
+    for each in _loss_classes():
+        if (name := each.__name__) not in registry:
+            registry.register(each)
+        elif (own := registry.get(name)) is not each:
+            logging.getLogger('basicsr').warning(
+                f'dlvr_plugin: {name} from {own.__module__} overrides the plugin class with the same name.'
+            )
+    use_registry(registry)
+    for model in models:  # also the subclasses, which may save and resume without calling their base class
+        loss_states.install(model)
+        models.extend(model.__subclasses__())
 
 
 def register_with_basicsr() -> None:
