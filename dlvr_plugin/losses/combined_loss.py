@@ -71,7 +71,7 @@ class CombinedLoss(nn.Module):
         Raises:
             InvalidValueError: If a loss does not return scalars, or no loss returns a value.
         """
-        terms = []
+        terms: list[Tensor | float] = []
         for index, (loss, weight) in enumerate(zip(self.losses, self.weights, strict=True)):
             result = loss(*_inputs_for(loss, inputs), **options)
             for value in result if isinstance(result, (tuple, list)) else (result,):
