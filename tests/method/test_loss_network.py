@@ -82,6 +82,37 @@ def test_default_loss_network_has_expected_parameter_count():
     assert sum(parameter.numel() for parameter in LossNetT().parameters()) == 5_099_073
 
 
+def seeded_weights(**arguments):
+    torch.manual_seed(3)
+    return LossNetT(num_feat=(8, 8), num_feat_classifier=4, **arguments).state_dict()
+
+
+def test_default_color_init_scale_keeps_the_initialization_of_pytorch():
+    torch.manual_seed(3)
+    expected = nn.Conv3d(3, 8, (1, 7, 7), bias=False).weight
+    assert torch.equal(seeded_weights()['extractor.0.conv.weight'], expected)
+
+
+@pytest.mark.parametrize('factor', [0, 0.2, 2])
+def test_color_init_scale_changes_only_the_color_differences_of_the_first_filters(factor):
+    default, scaled = seeded_weights(), seeded_weights(color_init_scale=factor)
+    (red, green, blue), found = (each.pop('extractor.0.conv.weight').unbind(1) for each in (default, scaled))
+    torch.testing.assert_close(sum(found), red + green + blue)
+    torch.testing.assert_close(found[0] - found[1], factor * (red - green))
+    torch.testing.assert_close(found[2] - found[1], factor * (blue - green))
+    torch.testing.assert_close(scaled, default, atol=0, rtol=0)
+
+
+def test_color_init_scale_has_no_effect_on_one_channel():
+    torch.testing.assert_close(seeded_weights(num_in_ch=1, color_init_scale=0), seeded_weights(num_in_ch=1))
+
+
+@pytest.mark.parametrize('factor', [-0.1, float('nan'), float('inf')])
+def test_invalid_color_init_scale_is_rejected(factor):
+    with pytest.raises(ValueError, match='color_init_scale'):
+        LossNetT(color_init_scale=factor)
+
+
 def test_real_and_fake_sequences_contain_expected_frames():
     clip = torch.arange(5.0).view(1, 5, 1)
     generated = torch.tensor([[[10.0], [20.0], [30.0]]])

@@ -12,7 +12,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from dlvr_plugin.core.declarations import CHANNELS, NOT_EMPTY, NOT_NEGATIVE, check_arguments
+from dlvr_plugin.core.declarations import CHANNELS, FREE, NOT_EMPTY, NOT_NEGATIVE, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.method._tensors.layout import safe_layout
 from dlvr_plugin.method._tensors.masks import mask_at, masked_batch_norm
@@ -172,6 +172,9 @@ class LossNetT(LossNetwork):
         negative_slope: Negative slope of the LeakyReLU activations.
         norm: Batch norm mode: 'batch' uses batch statistics, 'frozen' uses the running statistics even in training,
             and 'sync' synchronizes statistics across processes (GPU only).
+        color_init_scale: Factor for the color part of the first layer's random initial filters, which is their
+            deviation from the mean over the input channels. 1 is PyTorch's initialization, and 0 gives filters that
+            only see brightness. A low value reduces colored artifacts. It has no effect on loaded weights.
 
     Raises:
         InvalidValueError: If ``norm`` is unknown or an argument is out of range.
@@ -188,6 +191,7 @@ class LossNetT(LossNetwork):
         num_feat_classifier: Channels = 256,
         negative_slope: Annotated[float, NOT_NEGATIVE] = 0.1,
         norm: Norm = 'batch',
+        color_init_scale: Annotated[float, NOT_NEGATIVE, FREE] = 1.0,
     ) -> None:
         check_arguments(LossNetT, locals())
         super().__init__()
@@ -205,6 +209,8 @@ class LossNetT(LossNetwork):
                     norm=norm,
                 )
             )
+        if color_init_scale != 1:  # a factor of 1 would still round the weights
+            _scale_color(blocks[0].conv.weight, color_init_scale)
         self.extractor = nn.ModuleList(blocks)
         self.classifier = nn.Sequential(
             nn.LeakyReLU(negative_slope),
@@ -336,10 +342,7 @@ class LossNetT(LossNetwork):
                     f'{num_gen - num_fake} of the {num_gen} generated frames are too close to the ends of the clip. '
                     'Use bn_statistics: joint instead.'
                 )
-            real = self.extract(windows(ground_truth, radius))
-            faked = self.extract(fake_windows(ground_truth, generated, radius))
-            middle = tuple(feature[:, radius : radius + 1] for feature in self.matched_features(faked))
-            return JointPass(self.matched_features(real), middle, self.classify(real[-1]), self.classify(faked[-1]))
+            return self._separate_passes(ground_truth, generated, radius)
         if bn_statistics != 'joint':
             raise InvalidValueError(f'bn_statistics must be joint or per_sequence, got {bn_statistics!r}.')
         if mask is None:  # subclasses may override these methods without that argument
@@ -357,6 +360,25 @@ class LossNetT(LossNetwork):
         gen_taps = gen_taps[:, skipped : skipped + num_fake]
         sequences = torch.cat((windows(gt_taps, radius), fake_windows(gt_taps, gen_taps, radius)))
         return JointPass(gt_features, gen_features, *self._logits(sequences).chunk(2))
+
+    def _separate_passes(self, ground_truth: Tensor, generated: Tensor, radius: int) -> JointPass:
+        """Run F on the real and on the fake sequences, each with its own batch statistics."""
+        real = self.extract(windows(ground_truth, radius))
+        fake = self.extract(fake_windows(ground_truth, generated, radius))
+        middle = tuple(feature[:, radius : radius + 1] for feature in self.matched_features(fake))
+        logits = self.classify(torch.cat((real[-1], fake[-1])))  # C has no batch norm, so one call serves both
+        return JointPass(self.matched_features(real), middle, *logits.chunk(2))
+
+
+@torch.no_grad()
+def _scale_color(filters: Tensor, factor: float) -> None:
+    """Scale the differences between the input channels of filters (C_out, C_in, ...) in place.
+
+    The first layer stays nearly random during training, and two thirds of a random RGB filter respond to fine color
+    differences. Real frames barely have those, so the generator would learn to steer T with a colored pattern.
+    """
+    gray = filters.mean(1, keepdim=True)
+    filters.copy_(gray + factor * (filters - gray))
 
 
 def logit_mask(mask: Tensor, logits: Tensor) -> Tensor:
