@@ -9,6 +9,7 @@ TOTAL_ITER, PERIOD = 6, 2  # of saving and validation
 FACTORS = {
     'method': ['stock', 'paper', 'frozen', 'learned', 'adversarial'],
     'generator': ['window', 'recurrent', 'image'],
+    'per_sequence': [False, True],
     'precision': ['fp32', 'bf16', 'fp16'],
     'ema': [False, True],
     'freezing': [False, True],
@@ -28,6 +29,7 @@ _GENERATORS = {  # the model, the network, and a layer to freeze
     'image': ('SRModel', {'type': 'NormNet'}, 'head'),
 }
 _LOSS_NETWORK = {'type': 'LossNetT', 'num_feat': [4, 4, 4, 4], 'num_feat_classifier': 4}
+_PER_SEQUENCE = {'bn_statistics': 'per_sequence'}
 _LOSSES = {
     'frozen': {'type': 'DiscriminativeSpaceLoss', 'random_shift': 4},
     'learned': {'type': 'LearnedPerceptualLoss'},
@@ -37,6 +39,7 @@ _LOSSES = {
 class Combination(NamedTuple):
     method: str
     generator: str
+    per_sequence: bool
     precision: str
     ema: bool
     freezing: bool
@@ -65,6 +68,10 @@ def pairwise():
         {'method': 'paper', 'generator': 'window', 'precision': 'fp16', 'event': 'overflow', 'entry': 'script'},
         {'generator': 'image', 'own_loop': True, 'event': 'none'},
         {'precision': 'fp16', 'continuation': 'from_stock', 'entry': 'script', 'devices': 'cpu'},
+        # A pair with per_sequence only counts if the method has a T.
+        {'method': 'paper', 'per_sequence': True, 'generator': 'recurrent', 'devices': 'two_ranks'},
+        {'method': 'paper', 'per_sequence': True, 'precision': 'fp16', 'devices': 'gpu'},
+        {'method': 'paper', 'per_sequence': True, 'precision': 'bf16', 'generator': 'window'},
     ]
     return [Combination(**row) for row in covertable.make(FACTORS, constraints=[constraint], presets=presets)]
 
@@ -100,6 +107,9 @@ def options_of(case, shared, validation=None):
         model = 'DiscriminativeSpaceModel' if case.method == 'paper' else 'AdversarialModel'
         opt |= {'model_type': model, 'host_model': host, 'network_t': _LOSS_NETWORK}
         train |= {'optim_t': {'type': 'Adam', 'lr': 1e-3}, 'init_t_iters': 1}
+        if case.per_sequence:  # as in the paper's option files
+            opt['network_t'] = {**_LOSS_NETWORK, 'color_init_scale': 0.2}
+            train['discriminative_opt' if case.method == 'paper' else 'adversarial_opt'] = _PER_SEQUENCE
     chosen = {
         'perceptual_opt': _LOSSES.get(case.method),
         'amp': case.precision != 'fp32' and case.precision,

@@ -13,11 +13,11 @@ from tests.models.conftest import model_options, sample, train_on
 pytestmark = pytest.mark.slow
 
 
-def first_step(network_t, num_gpu):
+def first_step(network_t, bn_statistics, num_gpu):
     """Return the logged losses and the generator's gradient."""
     from basicsr.models import build_model
 
-    opt = {**model_options('VideoRecurrentModel'), 'num_gpu': num_gpu}
+    opt = {**model_options('VideoRecurrentModel', bn_statistics=bn_statistics), 'num_gpu': num_gpu}
     opt['network_t']['type'] = network_t
     torch.manual_seed(0)
     model = build_model(opt)
@@ -27,9 +27,9 @@ def first_step(network_t, num_gpu):
     return dict(model.get_current_log()), torch.cat([each.grad.cpu().flatten() for each in model.net_g.parameters()])
 
 
-@pytest.mark.parametrize('network_t', ['LossNetT', 'TextureNetT'])
-def test_step_of_the_discriminative_space_model_matches_the_cpu(on_gpu, network_t):
-    (found, gradient), (expected, expected_gradient) = on_gpu(first_step, network_t, 1), first_step(network_t, 0)
+@pytest.mark.parametrize('settings', [('LossNetT', 'joint'), ('LossNetT', 'per_sequence'), ('TextureNetT', 'joint')])
+def test_step_of_the_discriminative_space_model_matches_the_cpu(on_gpu, settings):
+    (found, gradient), (expected, expected_gradient) = on_gpu(first_step, *settings, 1), first_step(*settings, 0)
     assert {'l_g_content', 'l_g_relation'} <= found.keys() == expected.keys()
     for name in (name for name in expected if 'acc' not in name):
         assert found[name] == pytest.approx(expected[name], rel=1e-3), name
