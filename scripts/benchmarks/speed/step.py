@@ -9,8 +9,9 @@ c  the same losses in typical GAN code: T with 3D convolutions, and separate pas
 d  adversarial training in typical GAN code: T as the sequence discriminator, plus BasicSR's perceptual loss
    (VGG19 with random weights)
 e  the same losses as d, using the plugin's ``AdversarialModel``
+p  setup b with ``bn_statistics: per_sequence``, as in the paper's option files
 
-Setups a to e share one process, and their timed steps are interleaved with the steps of setup s. The memory usage of
+Setups a to p share one process, and their timed steps are interleaved with the steps of setup s. The memory usage of
 each setup is measured in a separate process.
 """
 
@@ -47,7 +48,7 @@ from dlvr_plugin.method.paper.loss_network import fake_windows
 from dlvr_plugin.training.precision import Precision
 from dlvr_plugin.training.updates import GuardedUpdates
 
-NAMES = ('s', 'a', 'b', 'c', 'd', 'e')
+NAMES = ('s', 'a', 'b', 'c', 'd', 'e', 'p')
 Step = Callable[[], dict[str, float]]
 
 
@@ -203,6 +204,8 @@ def build(name: str, network_g: dict[str, Any], device: str, **discriminative_op
     opt = options(network_g, device=device)
     if name == 'b':
         opt = our_options(network_g, device=device, **discriminative_opt)
+    elif name == 'p':
+        opt = our_options(network_g, device=device, bn_statistics='per_sequence')
     elif name == 'e':
         opt = our_options(network_g, device=device)
         del opt['train']['discriminative_opt']
@@ -210,7 +213,7 @@ def build(name: str, network_g: dict[str, Any], device: str, **discriminative_op
         opt['train'] |= {'adversarial_opt': {'weight': GAN_WEIGHT}, 'perceptual_opt': dict(PERCEPTUAL)}
     elif name != 'a':  # typical GAN code uses BasicSR's default, non-fused optimizer
         opt['train']['optim_g']['fused'] = False
-    if name in 'abe':
+    if name in 'abep':
         with random_vgg():
             return build_model(opt)
     return TwoPassModel(opt, PlainLossNet(LossNetT())) if name == 'c' else PlainAdversarialModel(opt, LossNetT())
@@ -218,7 +221,7 @@ def build(name: str, network_g: dict[str, Any], device: str, **discriminative_op
 
 def make_step(name: str, model: EDVRModel, data: dict[str, Tensor], **precision_options: Any) -> Step:
     """Return a function that runs one training step and returns its losses."""
-    if name in 'be':  # same setup as in the training loop
+    if name in 'bep':  # same setup as in the training loop
         precision = Precision(model, **precision_options)
         GuardedUpdates(model, max_offset=100.0, scalers=precision.scalers)
     data = {key: value.to(model.device) for key, value in data.items()}  # normally done by the prefetcher
@@ -239,11 +242,11 @@ def largest_difference(network_g: dict[str, Any], data: dict[str, Tensor], devic
 
     Both models use identical weights.
     """
-    ours = build('b', network_g, device, bn_statistics='per_sequence')
+    ours = build('p', network_g, device)
     plain = build('c', network_g, device)
     plain.net_g.load_state_dict(ours.net_g.state_dict())
     plain.net_t.load_state_dict(ours.net_t.state_dict())
-    losses = make_step('b', ours, data)()
+    losses = make_step('p', ours, data)()
     return max(abs(value - losses[name]) / abs(losses[name]) for name, value in make_step('c', plain, data)().items())
 
 
@@ -369,12 +372,14 @@ def main() -> None:
         'ratio_c_a': median_ratio(seconds['c'], seconds['a']),
         'ratio_b_d': median_ratio(seconds['b'], seconds['d']),
         'ratio_e_d': median_ratio(seconds['e'], seconds['d']),
+        'ratio_p_b': median_ratio(seconds['p'], seconds['b']),
+        'memory_p_b': memory['p'] / memory['b'],
         'memory_b_s': memory['b'] / memory['s'],
         'memory_b_d': memory['b'] / memory['d'],
     }
     print(', '.join(f'{name} {value:.3f}' for name, value in figures.items()))
     machine = f'{hardware(args.device)}, {args.threads} threads, torch {torch.__version__}'
-    print(f'{machine}; batch {args.batch}, {args.rounds} rounds; random VGG19; c matches b within {difference:.0e}')
+    print(f'{machine}; batch {args.batch}, {args.rounds} rounds; random VGG19; c matches p within {difference:.0e}')
     if args.json:
         content = {**figures, 'seconds': seconds, 'peak_memory_mib': memory, 'hardware': machine, 'batch': args.batch}
         write_json(args.json, content)
