@@ -8,7 +8,7 @@ from basicsr.utils import get_root_logger
 from torch import Tensor, nn
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.losses import RelationMatchingLoss, SequenceLoss, add_up
+from dlvr_plugin.losses import CombinedLoss, RelationMatchingLoss, SequenceLoss, add_up
 from dlvr_plugin.models.delayed_schedules import DelayedSchedules, replaced
 from dlvr_plugin.models.host_contract import PerceptualCalls
 from dlvr_plugin.models.host_models import find_generator_type, find_host_model, host_models
@@ -19,6 +19,12 @@ from dlvr_plugin.models.windows import Window
 from dlvr_plugin.weights.checkpoint import load_weights
 
 _LOG_KEYS = {'l_pix': 'l_g_pix', 'l_style': 'l_g_style'}  # adds the network letter to BasicSR's loss names
+
+
+def _has_relation_loss(loss: Any) -> bool:
+    if isinstance(loss, CombinedLoss):
+        return any(map(_has_relation_loss, loss.losses))
+    return isinstance(loss, RelationMatchingLoss)
 
 
 class HostWithLossNetwork(DelayedSchedules):
@@ -73,7 +79,7 @@ class HostWithLossNetwork(DelayedSchedules):
             self.cri_pix = None
         for key, loss in (('pixel_opt', vars(self).get('cri_pix')), ('perceptual_opt', self.perceptual_loss)):
             # The loss itself would fail only after init_t_iters iterations.
-            if isinstance(loss, RelationMatchingLoss) and self.generator_type != 'recurrent':
+            if _has_relation_loss(loss) and self.generator_type != 'recurrent':
                 raise InvalidValueError(
                     f'train.{key}: RelationMatchingLoss requires neighboring frames, which {self.opt["model_type"]} '
                     'passes only to its own T. Remove this loss, or use it with model_type: EDVRModel.'

@@ -7,6 +7,7 @@ schema as validation, so it covers every declared option.
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from itertools import zip_longest
 from pathlib import Path
 from typing import Any
 
@@ -137,13 +138,13 @@ def _differences(
     for name in dict.fromkeys([*after, *before]):
         option_before, option_after = section.find_in(before, name), section.find_in(after, name)
         option = option_after or option_before or _NOT_DESCRIBED
-        yield from _differences(
-            option.section,
-            _value(before, name, option_before),
-            _value(after, name, option_after),
-            (*key, name),
-            option.on_resume or on_resume,
-        )
+        old, new = _value(before, name, option_before), _value(after, name, option_after)
+        rule = option.on_resume or on_resume
+        if option.entries is not None and isinstance(old, list) and isinstance(new, list):
+            for index, entries in enumerate(zip_longest(old, new)):
+                yield from _differences(option.entries(), *entries, (*key, name, index), rule)
+        else:
+            yield from _differences(option.section, old, new, (*key, name), rule)
 
 
 def _as_names(value: Any) -> set[str]:

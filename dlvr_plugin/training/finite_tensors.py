@@ -52,7 +52,8 @@ class FiniteTensors:
         """Yield the name of each such tensor, and False if it can be a placeholder or a mask."""
         for prefix, net in self._networks():
             parameters = dict(net.named_parameters())
-            is_saved = prefix.startswith('net') or getattr(net, 'trains_itself', False)  # unlike a helper for logging
+            has_t = any(getattr(each, 'trains_itself', False) for each in net.modules())
+            is_saved = prefix.startswith('net') or has_t  # unlike a helper for logging
             for name, value in _floats(net.state_dict()):
                 if name in parameters or name.endswith(_STATISTICS):
                     if not value.isfinite().all():

@@ -5,7 +5,8 @@ import re
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
-from functools import partial
+from functools import partial, reduce
+from operator import getitem
 from types import FunctionType, MethodType, ModuleType
 from typing import Any
 
@@ -77,7 +78,7 @@ def restore_losses(model: Any, states: Mapping[str, Mapping[str, Tensor]]) -> No
     for path, loss in learned_losses_of(model).items():
         configured = getattr(loss, 'recipe', None)
         if path not in states:
-            logger.warning(f'The training state does not contain {path}, so its loss network T restarts.')
+            logger.warning(f'The training state does not contain {_option_of(path)}, so its loss network T restarts.')
         else:
             try:
                 loss.load_state_dict(states[path])
@@ -104,7 +105,7 @@ def _log_recipe(model: Any, path: str, loss: Any, configured: str | None) -> Non
     """Log the recipe in use and the reason for it. ``configured`` is the recipe before a state was loaded."""
     if configured is None:
         return
-    section = (model.opt.get('train') or {}).get(LOSS_OPTIONS.get(path))
+    section = _section_of(getattr(model, 'opt', None), path)
     if loss.recipe != configured:
         reason = (
             f'because the training state has it and no recipe is set. To switch and restart T, set recipe: {configured}'
@@ -123,4 +124,20 @@ def _log_recipe(model: Any, path: str, loss: Any, configured: str | None) -> Non
 
 
 def _option_of(path: str) -> str:
-    return f'train.{LOSS_OPTIONS[path]}' if path in LOSS_OPTIONS else path
+    key = _key_of(path)
+    return ''.join(f'[{part}]' if isinstance(part, int) else f'.{part}' for part in key)[1:] or path
+
+
+def _key_of(path: str) -> list[str | int]:
+    """Return the key of the option that a path belongs to, also inside a ``CombinedLoss``, or an empty list."""
+    match = re.fullmatch(r'(\w+)((?:\.losses\.\d+)*)', path)
+    if not match or match[1] not in LOSS_OPTIONS:
+        return []
+    inner = (int(part) if part.isdigit() else part for part in match[2].split('.')[1:])
+    return ['train', LOSS_OPTIONS[match[1]], *inner]
+
+
+def _section_of(opt: Any, path: str) -> Any:
+    with suppress(LookupError, TypeError):
+        return reduce(getitem, key, opt) if (key := _key_of(path)) else None
+    return None
