@@ -7,6 +7,7 @@ far. When the dataset is complete, the folder is renamed to the output path.
 import hashlib
 import json
 import os
+import secrets
 import zlib
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -68,7 +69,7 @@ def encode_frame(image: np.ndarray, *, codec: Codec, key: str, stamp: str) -> En
 
 def short_digest(lines: Iterable[str]) -> str:
     """Return a 64-bit hex digest of some strings."""
-    return hashlib.sha256('\n'.join(lines).encode()).hexdigest()[:16]
+    return hashlib.sha256('\n'.join(lines).encode(errors='surrogatepass')).hexdigest()[:16]
 
 
 class _LmdbSink:
@@ -459,10 +460,13 @@ def _clip_lines(records: Sequence[Record]) -> list[str]:
 
 
 def stamp_files(names: Iterable[str], paths: Iterable[str | Path]) -> str:
-    """Return a digest of some names, and of the sizes and times of files."""
+    """Return a digest of some names, and of the sizes and times of files.
+
+    If a file is missing, the result differs from all other results.
+    """
     try:
         states = [os.stat(path) for path in paths]
     except OSError:  # such as a broken link, which is reported when the file is read
-        return ''
+        return secrets.token_hex(8)
     # Unlike the modification time, the change time is not preserved if a file is replaced by a copy.
     return short_digest([*names, *(f'{each.st_size} {each.st_mtime_ns} {each.st_ctime_ns}' for each in states)])

@@ -6,20 +6,54 @@ and handles metrics and image saving itself.
 """
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from typing import Any
+from typing import Any, NamedTuple
 
 from torch import Tensor
 
-from dlvr_plugin.core.basicsr_api import from_basicsr, get_logger
+from dlvr_plugin.core.basicsr_api import from_basicsr, get_logger, hash_source
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.registries import is_of_plugin
+from dlvr_plugin.core.stock_functions import stock_hash
+from dlvr_plugin.core.wrappers import Function, positional_names, wrap
 from dlvr_plugin.evaluation.validation_metrics import find_spec
+from dlvr_plugin.ops.nested_tensors import for_each_tensor
 from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.options.validation_options import ValidationOptions
 
 # Other keys of a parameter group can be a state, such as the mode in which a schedule-free optimizer holds the weights.
 _SCHEDULED = ('lr', 'initial_lr', 'momentum', 'betas', 'weight_decay')
+_PARAMETERS = ('dataloader', 'current_iter', 'tb_logger', 'save_img')
+
+
+class ValidationCall(NamedTuple):
+    """A call of a model's own ``validation`` method. A fork may have renamed, added or reordered its parameters."""
+
+    method: Function
+    args: tuple[Any, ...]
+    kwargs: dict[str, Any]
+
+    def get(self, name: str) -> Any:
+        """Return the argument for a parameter of ``BaseModel.validation``, or None if the call has none."""
+        given = {**dict(zip(self._names(), self.args, strict=False)), **self.kwargs}
+        return given.get(self._own_name(name))
+
+    def run(self, **values: Any) -> Any:
+        """Make the call. ``values`` replace the arguments for these parameters of ``BaseModel.validation``."""
+        names = dict(enumerate(self._names()))
+        values = {self._own_name(name): each for name, each in values.items()}
+        args = [values.get(names.get(index, ''), each) for index, each in enumerate(self.args)]
+        return self.method(*args, **{name: values.get(name, each) for name, each in self.kwargs.items()})
+
+    def _names(self) -> Sequence[str]:
+        names = positional_names(self.method)  # a method with *args passes the others to BasicSR's
+        return [*names, *(each for each in _PARAMETERS[len(names) :] if each not in names)]
+
+    def _own_name(self, name: str) -> str:
+        names, index = self._names(), _PARAMETERS.index(name)
+        is_renamed = name not in (*names, *self.kwargs) and index < len(names) and names[index] not in _PARAMETERS
+        return names[index] if is_renamed else name
 
 
 def has_stock_loop(model: type[Any]) -> bool:
@@ -49,7 +83,10 @@ def keeps_own_loop(model: Any, dataset: Any) -> bool:
                 'listed options and run dlvr evaluate on the saved frames instead.'
             )
         return True
-    return not needs and not getattr(dataset, 'data_info', None)
+    # A fork's script may use the result of its own method, which a call per frame cannot provide.
+    has_own_method = hash_source(type(model).validation) != stock_hash('BaseModel.validation')
+    may_use_result = has_own_method and not (capabilities_of(model.opt).has_safeguards or is_of_plugin(type(dataset)))
+    return not needs and (may_use_result or not getattr(dataset, 'data_info', None))
 
 
 class _OneSample:
@@ -65,25 +102,29 @@ class _OneSample:
         yield self._batch
 
 
-def restore_with_own_loop(model: Any, dataset: Any, batch: dict[str, Any]) -> dict[str, Tensor]:
+def restore_with_own_loop(
+    model: Any, dataset: Any, batch: dict[str, Any], call: ValidationCall | None = None
+) -> dict[str, Tensor]:
     """Restore one batch with the model's custom validation loop, and return the output of ``get_current_visuals``.
 
-    Metrics and image saving are disabled while the loop runs.
+    Metrics and image saving are disabled while the loop runs. The other arguments of ``call`` are passed on.
 
     Raises:
         InvalidValueError: If the loop does not call ``get_current_visuals`` exactly once, or reads the metrics.
     """
-    opt, get_visuals, found = model.opt, model.get_current_visuals, []
+    call = call or ValidationCall(type(model).validation.__get__(model), (None,) * len(_PARAMETERS), {})
+    opt, own, found = model.opt, vars(model).get('get_current_visuals'), []
 
-    def record() -> dict[str, Tensor]:
-        found.append(get_visuals())
-        return {name: value.clone() for name, value in found[-1].items()}  # tensor2img clamps in place
+    def record(get_visuals: Function, /, *args: Any, **kwargs: Any) -> Any:
+        visuals = get_visuals(*args, **kwargs)
+        found.append(for_each_tensor(visuals, Tensor.clone))  # tensor2img clamps in place
+        return visuals
 
     model.opt = {**opt, 'dist': False, 'val': {'suffix': None, **opt['val'], 'metrics': None, 'pbar': False}}
-    model.get_current_visuals = record
+    model.get_current_visuals = wrap(model.get_current_visuals, record)
     try:
         with _schedules_kept(model):
-            type(model).validation(model, _OneSample(dataset, batch), 0, None, False)
+            call.run(dataloader=_OneSample(dataset, batch), current_iter=0, tb_logger=None, save_img=False)
     except AttributeError as error:
         if 'metric_results' not in str(error):
             raise
@@ -91,6 +132,8 @@ def restore_with_own_loop(model: Any, dataset: Any, batch: dict[str, Any]) -> di
     finally:
         model.opt = opt
         del model.get_current_visuals
+        if own is not None:
+            model.get_current_visuals = own
     if len(found) != 1 or 'result' not in found[0]:
         raise InvalidValueError(
             f'The model {_name(model)} has a custom validation loop that does not return its output through '

@@ -5,7 +5,7 @@ This happens while only the loss network T is trained, and at the end of BasicSR
 
 import hashlib
 import os
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -17,6 +17,7 @@ from torch import nn
 from dlvr_plugin.clips.store_writer import stamp_files
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
+from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.evaluation.validation_frames import flatten_strings
 from dlvr_plugin.evaluation.validation_pictures import ClipPictures
 from dlvr_plugin.evaluation.validation_results import Values
@@ -55,7 +56,7 @@ def measure_once(
     if not may_repeat or int(train.get('init_t_iters') or 0) < int(iteration) != int(train.get('total_iter') or 0):
         records.pop(id(dataset), None)
         return measure()[:2]
-    inputs = dataset, save_img, repr(model.opt['val']), _hash_networks(model), _stamp(_source_files(dataset))
+    inputs = dataset, save_img, repr(model.opt['val']), _hash_networks(model), _stamp_dataset(dataset)
     last = records.get(id(dataset))
     is_valid = last is not None and last.inputs == inputs and last.stamp == _stamp(last.saved.values())
     if not _in_all_processes(is_valid, is_distributed=model.opt['dist']):
@@ -94,20 +95,27 @@ def _hash_networks(model: Any) -> object:
     return digest.hexdigest()
 
 
-def _stamp(files: Any) -> str:
+def _stamp(files: Iterable[str | Path]) -> str:
     names = list(map(str, files))
     return stamp_files(names, names)
 
 
-def _source_files(dataset: Any) -> Iterator[str]:
-    """Yield the files of a dataset without searching its whole root, of which it may use a small part."""
+def _stamp_dataset(dataset: Any) -> object:
+    """Stamp the files of a dataset. A custom one may read other files, so its result differs from all others."""
+    if not is_known_code(dataset):
+        return object()
     info: Mapping[str, Any] = getattr(dataset, 'data_info', None) or {}
-    if 'gt_path' in info:
-        yield from flatten_strings([info.get('lq_path'), info['gt_path']])
-        return
+    pairs = [[*each.values()] if isinstance(each, dict) else each for each in getattr(dataset, 'paths', ())]
+    listed = flatten_strings([info.get('lq_path'), info.get('gt_path'), pairs])
+    # The frames of an LMDB or a video are not files.
+    return _stamp(listed if listed and all(map(os.path.exists, listed)) else _files_in_roots(dataset, info))
+
+
+def _files_in_roots(dataset: Any, info: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the files of a dataset without searching its whole root, of which it may use a small part."""
     for root in flatten_strings([value for key, value in dataset.opt.items() if str(key).startswith('dataroot')]):
         for path in (root, *(os.path.join(root, clip) for clip in dict.fromkeys(info.get('folder', ())))):
             if os.path.isdir(path):
-                yield from sorted(os.path.join(path, name) for name in os.listdir(path))
+                yield from sorted(os.path.join(path, name) for name in os.listdir(path) if name != 'lock.mdb')
             elif os.path.exists(path):
                 yield path

@@ -3,6 +3,7 @@
 Validation does not affect the training state.
 """
 
+import inspect
 import math
 import os
 from collections import deque
@@ -24,11 +25,13 @@ from dlvr_plugin.archs import spec_of
 from dlvr_plugin.clips.images import write_image
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import DataError, StopRequested
+from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.random_state import random_states_kept
 from dlvr_plugin.core.stop_request import StopRequest
+from dlvr_plugin.core.wrappers import Function
 from dlvr_plugin.evaluation.measuring import exact_convolutions, measure_clip, measure_frame
-from dlvr_plugin.evaluation.own_loops import has_stock_loop, keeps_own_loop, restore_with_own_loop
+from dlvr_plugin.evaluation.own_loops import ValidationCall, has_stock_loop, keeps_own_loop, restore_with_own_loop
 from dlvr_plugin.evaluation.unchanged_generator import SavedFrames, measure_once
 from dlvr_plugin.evaluation.validation_frames import (
     RestoredFrame,
@@ -57,26 +60,52 @@ def validate(
     tb_logger: Any,
     save_img: bool = False,
     stop_request: StopRequest | None = None,
-) -> None:
+) -> Any:
     """Run validation on a dataset, log the metrics and save the best checkpoint.
 
     Metrics are computed in the same way as in ``dlvr evaluate``. The ``val`` config section accepts BasicSR's options
     and the fields of ``ValidationOptions``. During testing, ``current_iter`` is the run name. ``stop_request`` is
     polled after each frame, or after each clip for whole-clip models.
 
+    Returns:
+        The result of the model's own ``validation`` method if it keeps its own loop, and otherwise None.
+
     Raises:
         DataError: If a frame cannot be read or a metric cannot be computed. The message names the frame or metric.
         StopRequested: If a stop was requested. No results are logged in that case.
     """
+    call = ValidationCall(type(model).validation.__get__(model), (dataloader, current_iter, tb_logger, save_img), {})
+    return _validate(model, call, dataloader, current_iter, tb_logger, save_img, stop_request or StopRequest())
+
+
+def validate_in_place_of(model: BaseModel, method: Function, /, *args: Any, **kwargs: Any) -> Any:
+    """Like ``validate``, but with the arguments that a script passes to ``method``, the model's ``validation``."""
+    call = ValidationCall(method, args, kwargs)
+    if has_stock_loop(type(model)):
+        inspect.signature(method).bind(*args, **kwargs)  # no argument is dropped silently
+    if not hasattr(loader := call.get('dataloader'), 'dataset'):  # a fork's own kind of loader
+        return call.run()
+    others = call.get('current_iter'), call.get('tb_logger'), bool(call.get('save_img'))
+    return _validate(model, call, loader, *others, StopRequest())
+
+
+def _validate(
+    model: BaseModel,
+    call: ValidationCall,
+    dataloader: DataLoader,
+    current_iter: int | str,
+    tb_logger: Any,
+    save_img: bool,
+    stop_request: StopRequest,
+) -> Any:
     if isinstance(current_iter, int) and model.opt['is_train']:
         last = int(model.opt['train'].get('total_iter', current_iter))
         current_iter = min(current_iter, last)  # BasicSR numbers the final validation past the last iteration
     if keeps_own_loop(model, dataloader.dataset):
         model.opt['val'].setdefault('suffix', None)  # optional in the plugin's files, but such loops index it
-        type(model).validation(model, dataloader, current_iter, tb_logger, save_img)
-        return
+        return call.run(current_iter=current_iter)
     with _training_unchanged(model):
-        run = _Run(model, dataloader.dataset, current_iter, save_img, stop_request or StopRequest())
+        run = _Run(model, dataloader.dataset, current_iter, save_img, stop_request, call)
         values, images = measure_once(
             model, run.dataset, current_iter, save_img=save_img, measure=run.measure, path_of=run.path_of
         )
@@ -87,6 +116,7 @@ def validate(
             if tb_logger:
                 images.log(tb_logger, current_iter)
     repeat_start_warning(model)
+    return None
 
 
 def repeat_start_warning(model: BaseModel) -> None:
@@ -95,11 +125,12 @@ def repeat_start_warning(model: BaseModel) -> None:
         get_logger().warning('These scores may be misleading. See the warning from the start of the test.')
 
 
-def try_validation(model: BaseModel, dataloader: DataLoader) -> None:
+def try_validation(model: BaseModel, dataloader: DataLoader, *, may_run_anything: bool = False) -> None:
     """Run a validation sanity check on a single frame, without logging or saving anything.
 
     Datasets that return whole clips are truncated to a few frames. The check skips whole-clip metrics and models that
-    have a custom validation loop.
+    have a custom validation loop. If the model, a generator or the dataset is a user's code, which may keep a state,
+    only the options are checked, unless ``may_run_anything`` is set.
 
     Raises:
         DataError: If a frame cannot be read or a metric cannot be computed.
@@ -112,7 +143,13 @@ def try_validation(model: BaseModel, dataloader: DataLoader) -> None:
                     f'{run.set_name} has one frame of each sequence, so all frames are scored, and '
                     f'{", ".join(run.omitted)} cannot be applied. To evaluate whole sequences, use ClipTestDataset.'
                 )
-            run.measure_one()
+            if may_run_anything or _runs_known_code(model, dataloader.dataset):
+                run.measure_one()
+
+
+def _runs_known_code(model: BaseModel, dataset: Any) -> bool:
+    generators = [each for name, each in vars(model).items() if name in ('net_g', 'net_g_ema')]
+    return all(map(is_known_code, (model, dataset, *generators)))
 
 
 @contextmanager
@@ -152,14 +189,21 @@ class _Run:
     """A single validation pass over one dataset."""
 
     def __init__(
-        self, model: BaseModel, dataset: Any, current_iter: int | str, save_img: bool, stop_request: StopRequest
+        self,
+        model: BaseModel,
+        dataset: Any,
+        current_iter: int | str,
+        save_img: bool,
+        stop_request: StopRequest,
+        call: ValidationCall | None = None,
     ) -> None:
         self.model, self.dataset, self.current_iter, self.save_img = model, dataset, current_iter, save_img
         self.stop_request = stop_request
         self.opt, self.set_name = model.opt, dataset.opt['name']
         self.options = ValidationOptions.from_section(self.opt['val'])
         self.samples = list_frames(dataset)
-        self._run_sample = None if has_stock_loop(type(model)) else partial(restore_with_own_loop, model, dataset)
+        own_loop = partial(restore_with_own_loop, model, dataset, call=call)
+        self._run_sample = None if has_stock_loop(type(model)) else own_loop
         self.lengths = {clip: length for clip, _, length in self.samples}
         if not (is_independent := has_independent_frames(dataset)):
             check_clip_lengths(self.lengths, self.set_name, self.opt['val'])
@@ -192,7 +236,10 @@ class _Run:
     def measure(self) -> tuple[Values, ClipPictures, SavedFrames]:
         """Return the metric values and TensorBoard images from all processes, and the frames that this one saved."""
         rank, world_size = get_dist_info()
-        indices = share_samples(self.samples, rank, world_size, by_clip=bool(self._clip_metrics or self.options.steady))
+        # Within a clip, a temporal metric would restore the frame before a process's first one a second time.
+        must_not_repeat = world_size > 1 and self._is_temporal and not _runs_known_code(self.model, self.dataset)
+        by_clip = bool(self._clip_metrics or self.options.steady or must_not_repeat)
+        indices = share_samples(self.samples, rank, world_size, by_clip=by_clip)
         values: Values = {}
         images = ClipPictures(self.set_name, self.options.picture_clips or [])
         clip_frames: list[RestoredFrame] = []

@@ -1,5 +1,6 @@
 """Inference on validation and test datasets of any type, optionally split across processes."""
 
+import re
 from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -67,7 +68,10 @@ def has_independent_frames(dataset: Any) -> bool:
         return True
     info = getattr(dataset, 'data_info', None) or {}
     files, clips = flatten_strings(info.get('gt_path')), info.get('folder', ())
-    return len({*clips}) < len(clips) == len(files) == len({Path(each).parent for each in files})
+    # A folder per frame is not enough, because consecutive frames can also be stored in that way.
+    is_vimeo = 'vimeo' in f'{type(dataset).__name__} {set(clips)}'.lower()
+    is_vimeo = is_vimeo or all(re.fullmatch(r'im\d', Path(each).stem) for each in files)
+    return is_vimeo and len({*clips}) < len(clips) == len(files) == len({Path(each).parent for each in files})
 
 
 class ShortClips(Dataset[Any]):

@@ -47,11 +47,16 @@ class ClipPictures:
         profile is a slice through the video with time on the vertical axis.
         """
         for clip, image in self.frames.items():
-            tb_logger.add_image(f'images/{self.set_name}/{clip}', _to_rgb(image), step, dataformats='HWC')
+            tb_logger.add_image(as_tag(f'images/{self.set_name}/{clip}'), _to_rgb(image), step, dataformats='HWC')
         for clip, rows in self.rows.items():
             by_time = np.stack([rows[index] for index in sorted(rows)])  # (T, sides, w, 3)
             picture = line_up([np.repeat(by_time[:, side], 4, axis=0) for side in range(by_time.shape[1])])
-            tb_logger.add_image(f'profiles/{self.set_name}/{clip}', _to_rgb(picture), step, dataformats='HWC')
+            tb_logger.add_image(as_tag(f'profiles/{self.set_name}/{clip}'), _to_rgb(picture), step, dataformats='HWC')
+
+
+def as_tag(text: str) -> str:
+    """Escape the bytes of a folder name that are not valid UTF-8, which TensorBoard rejects."""
+    return text.encode(errors='backslashreplace').decode()
 
 
 def _to_rgb(image: np.ndarray) -> np.ndarray:

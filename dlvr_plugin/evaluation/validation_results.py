@@ -16,6 +16,7 @@ from dlvr_plugin.evaluation.bootstrap import mean_over_clips
 from dlvr_plugin.evaluation.evaluation_file import format_json
 from dlvr_plugin.evaluation.measuring import Measurement
 from dlvr_plugin.evaluation.validation_metrics import describe_protocol, direction_of
+from dlvr_plugin.evaluation.validation_pictures import as_tag
 from dlvr_plugin.options.validation_options import ValidationOptions
 
 Values = dict[str, dict[int, dict[str, float]]]
@@ -56,9 +57,9 @@ def log_results(
     get_root_logger().info(f'{text}\t{describe_protocol(options, measurements.values())}\n')
     for name, mean in means.items() if tb_logger else ():
         tag = f'metrics/{set_name}/{name}'
-        tb_logger.add_scalar(tag, mean, current_iter)
+        tb_logger.add_scalar(as_tag(tag), mean, current_iter)
         for clip in filter(None, lengths):
-            tb_logger.add_scalar(f'{tag}/{clip}', by_clip[name][clip], current_iter)
+            tb_logger.add_scalar(as_tag(f'{tag}/{clip}'), by_clip[name][clip], current_iter)
     if options.keep_best and model.opt['is_train']:
         _keep_best(model, set_name, means, options.keep_best, current_iter)
 
