@@ -1,7 +1,9 @@
 """Mixed precision, channels-last memory format and compilation for networks. Losses and weights stay in float32."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
+from copy import copy
+from functools import partial
 from typing import Any
 
 import torch
@@ -11,7 +13,7 @@ from torch import Tensor, nn
 from dlvr_plugin.archs.memory_format import convert_to_channels_last
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.versions import GradScaler
-from dlvr_plugin.ops.nested_tensors import for_each_tensor
+from dlvr_plugin.core.wrappers import Function, wrap
 from dlvr_plugin.options.run_options import Amp
 from dlvr_plugin.training.protocols import networks_of
 
@@ -30,6 +32,27 @@ class _ScaleGradient(torch.autograd.Function):
     def backward(ctx: Any, gradient: Tensor) -> tuple[Tensor, None]:
         (factor,) = ctx.saved_tensors
         return gradient * factor, None
+
+
+def _scale_gradient(value: Tensor, factor: Tensor) -> Tensor:
+    return _ScaleGradient.apply(value, factor) if value.requires_grad else value
+
+
+def _convert_tensors(value: Any, convert: Callable[[Tensor], Tensor]) -> Any:
+    """Convert nested tensors. A container keeps its class, and also its identity if none of its tensors changes."""
+    if not isinstance(value, (dict, list, tuple)):
+        return convert(value) if isinstance(value, Tensor) else value
+    items = value.items() if isinstance(value, dict) else enumerate(value)
+    changed = {key: new for key, old in items if (new := _convert_tensors(old, convert)) is not old}
+    if not changed:
+        return value
+    if isinstance(value, tuple):
+        values = [changed.get(index, each) for index, each in enumerate(value)]
+        return type(value)(*values) if hasattr(value, '_fields') else type(value)(values)
+    result = copy(value)
+    for key, each in changed.items():
+        result[key] = each
+    return result
 
 
 def _match_optimizer_layout(model: BaseModel) -> None:
@@ -68,7 +91,8 @@ class Precision:
         self, model: BaseModel, *, amp: Amp | None = None, channels_last: bool = False, compiled: Collection[str] = ()
     ) -> None:
         self.is_active, self.scalers = True, {}
-        self._device_type, self._dtype = model.device.type, _DTYPES[amp] if amp else None
+        self._device, self._device_type = model.device, model.device.type
+        self._dtype = _DTYPES[amp] if amp else None
         if (amp or compiled) and isinstance(model.net_g, nn.DataParallel):
             raise InvalidValueError(
                 'train.amp and train.compile require one process per GPU. Launch training with scripts/dist_train.sh, '
@@ -85,23 +109,23 @@ class Precision:
             self._wrap(model.get_bare_model(net), f'net_{letter}' in compiled, self.scalers.get(letter))
 
     def _wrap(self, net: nn.Module, is_compiled: bool, scaler: GradScaler | None) -> None:
-        plain_forward = net.forward
-        forward = torch.compile(plain_forward) if is_compiled else plain_forward
+        forward = torch.compile(net.forward) if is_compiled else net.forward
 
-        def wrapped(*inputs: Any, **options: Any) -> Any:
+        def run(plain_forward: Function, /, *inputs: Any, **options: Any) -> Any:
             if not self.is_active:
                 return plain_forward(*inputs, **options)
             if scaler is not None:
-                scale = scaler.scale(torch.ones((), device=inputs[0].device))
-                inputs = tuple(_ScaleGradient.apply(value, 1 / scale) for value in inputs)
+                scale = scaler.scale(torch.ones((), device=self._device))
+                inputs, options = _convert_tensors((inputs, options), partial(_scale_gradient, factor=1 / scale))
             with torch.autocast(self._device_type, dtype=self._dtype, enabled=self._dtype is not None):
                 output = forward(*inputs, **options)
-            output = for_each_tensor(output, lambda value: value.float() if self._dtype else value)
-            if scaler is not None:
-                output = for_each_tensor(output, lambda value: _ScaleGradient.apply(value, scale))
-            return output
+            if self._dtype is not None:
+                output = _convert_tensors(
+                    output, lambda value: value.float() if value.dtype in _DTYPES.values() else value
+                )
+            return output if scaler is None else _convert_tensors(output, partial(_scale_gradient, factor=scale))
 
-        net.forward = wrapped  # type: ignore[method-assign]
+        net.forward = wrap(net.forward, run)  # type: ignore[method-assign]
 
     @contextmanager
     def suspended(self, *, is_suspended: bool = True) -> Iterator[None]:

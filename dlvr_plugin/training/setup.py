@@ -30,12 +30,14 @@ def prepare(opt: dict[str, Any], given: GivenOptions, pairs: Pairs = 'known') ->
     See ``loop.train`` for the arguments and exceptions, and ``check_start`` for ``pairs``.
     """
     state = load_state(opt, given)
-    with naming_sections(given, 'logger'):
-        check_wandb(opt)
     with naming_sections(given, 'val'):
         load_metrics(opt.get('val'))  # load them before training, because their weights may have to be downloaded
     training = Training(opt, given, state)
     training.try_out(pairs)
+    try:
+        check_wandb(opt)
+    except InvalidValueError as problem:  # a dry run may check a file for another machine, and a real run stops next
+        vars(training.model).setdefault('start_warnings', []).append(str(problem))
     return training
 
 

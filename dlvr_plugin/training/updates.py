@@ -112,7 +112,7 @@ class GuardedUpdates:
         self.stops_on_losses, self._has_warned = True, False
         self._batch = 0
         self._asked: dict[str, set[int]] = {}  # the batches that called step, by letter
-        self._late_steps: dict[str, Callable[[], None]] = {}  # steps requested before, but not in, the last batch
+        self._late_steps: dict[str, Callable[[], Any]] = {}  # steps requested before, but not in, the last batch
         self._dcns, self.tensors = self._watch_offsets(), FiniteTensors(model)
         for name, criterion in vars(model).items():
             if name.startswith('cri_') and isinstance(criterion, nn.Module):
@@ -178,20 +178,20 @@ class GuardedUpdates:
         plain_step, plain_zero_grad = optimizer.step, optimizer.zero_grad
         scaler = self.scalers.get(letter)
 
-        def take_step() -> None:
+        def take_step() -> Any:
             parameters = _with_gradient(optimizer)
             if not parameters:
-                return
+                return None
             if scaler is not None:
                 scaler.unscale_(optimizer)
             self._prepare(parameters, letter, max_norm, scaler)
             if scaler is None:
-                plain_step()
-                return
+                return plain_step()
             vars(optimizer)['step'] = plain_step
-            scaler.step(optimizer)  # skips the step if the gradients overflowed
+            result = scaler.step(optimizer)  # skips the step if the gradients overflowed
             scaler.update()
             vars(optimizer)['step'] = step
+            return result
 
         @functools.wraps(plain_step)  # preserves the marker attribute that the scheduler has set
         def step(*args: Any, **kwargs: Any) -> Any:
@@ -200,15 +200,13 @@ class GuardedUpdates:
             self._asked.setdefault(letter, set()).add(self._batch)
             if self._is_last:
                 self._late_steps.pop(letter, None)
-                take_step()
-            else:
-                self._late_steps[letter] = take_step
+                return take_step()
+            self._late_steps[letter] = take_step
             return None
 
         @functools.wraps(plain_zero_grad)
-        def zero_grad(*args: Any, **kwargs: Any) -> None:
-            if self._batch == 0:
-                plain_zero_grad(*args, **kwargs)
+        def zero_grad(*args: Any, **kwargs: Any) -> Any:
+            return plain_zero_grad(*args, **kwargs) if self._batch == 0 else None
 
         vars(optimizer).update(step=step, zero_grad=zero_grad)
 
