@@ -11,8 +11,8 @@ from typing import Any
 from dlvr_plugin.core.basicsr_api import hash_source, is_missing
 from dlvr_plugin.core.run_resources import RUN_RESOURCES
 from dlvr_plugin.core.stock_functions import STOCK_FUNCTIONS, stock_hash
-
-Function = Callable[..., Any]
+from dlvr_plugin.core.wrappers import Function as Function
+from dlvr_plugin.core.wrappers import wrap
 
 _MARK = '_patch_of_dlvr_plugin'
 _is_logged: dict[str, bool] = {}  # by the name of each skipped function
@@ -73,9 +73,7 @@ def patches(
     """
 
     def patches_for(function: Function) -> tuple[Patch, ...]:
-        def build(broken: Function) -> Function:
-            return lambda *args, **kwargs: function(broken, *args, **kwargs)
-
+        build = functools.partial(wrap, around=function)
         return tuple(Patch(defect, *_with_hash(*place), build, install) for place in places)
 
     return patches_for

@@ -1,5 +1,6 @@
 """Logging setup for a run: progress goes to the console, and all messages go to the log file."""
 
+import io
 import logging
 import logging.handlers
 import os
@@ -82,7 +83,7 @@ def set_up_log(file: Path) -> logging.Logger:
     return logger
 
 
-def open_script_log(get_logger: Callable[..., logging.Logger], *args: Any, **kwargs: Any) -> logging.Logger:
+def open_script_log(get_logger: Callable[..., logging.Logger], /, *args: Any, **kwargs: Any) -> logging.Logger:
     """Call a script's ``get_root_logger``, which opens ``log_file`` only in the first run of a process."""
     logger, file = get_logger(*args, **kwargs), kwargs.get('log_file')
     if file is not None and get_dist_info()[0] == 0:
@@ -90,13 +91,15 @@ def open_script_log(get_logger: Callable[..., logging.Logger], *args: Any, **kwa
             _close(handler)
         opened = (each for each in logger.handlers if getattr(each, 'baseFilename', '') == os.path.abspath(file))
         logger.addHandler(handler := next(opened, None) or _open_file(file))
+        if isinstance(stream := getattr(handler, 'stream', None), io.TextIOWrapper):
+            stream.reconfigure(encoding='utf-8', errors='backslashreplace')  # BasicSR opens it in the locale's
         logger.setLevel(kwargs.get('log_level', logging.INFO))
         _close_after_run(handler)
     return logger
 
 
 def _open_file(file: str | Path) -> logging.Handler:
-    handler = logging.FileHandler(file, encoding='utf-8')
+    handler = logging.FileHandler(file, encoding='utf-8', errors='backslashreplace')  # for odd file names
     handler.setFormatter(logging.Formatter('%(asctime)s %(levelname)s: %(message)s'))
     return handler
 

@@ -4,9 +4,12 @@ Tags that construct Python objects are rejected. A file may contain only strings
 Anchors (``&name``), aliases (``*name``) and merge keys (``<<``) are supported.
 """
 
+import codecs
+import locale
 import math
 import re
 import unicodedata
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -76,7 +79,8 @@ def read_file(path: str | Path) -> Document:
         )
     if path.is_dir():
         raise OptionsError(f'{path} is a folder. Pass an option file (.yml).')
-    document = read_text(regular_files.read_text(path, most_bytes=_MOST_BYTES, error=OptionsError), str(path))
+    content = regular_files.read_regular(path, most_bytes=_MOST_BYTES, error=OptionsError)
+    document = read_text(decode_options(content, path), str(path))
     if document.value is None:
         raise OptionsError(f'{path} is empty. Expected sections like datasets, network_g and path.')
     if not isinstance(document.value, dict):
@@ -84,6 +88,32 @@ def read_file(path: str | Path) -> Document:
             f'{path} is not an option file: expected "key: value" lines, got {_shorten(document.value)}.'
         )
     return document
+
+
+def decode_options(content: bytes, path: str | Path) -> str:
+    """Decode an option file as UTF-8, as UTF-16 if it has a byte order mark, or else in the locale's encoding.
+
+    Raises:
+        OptionsError: None of these encodings fits.
+    """
+    if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        with suppress(UnicodeDecodeError):
+            return content.decode('utf-16')
+        raise OptionsError(f'{path} is corrupt or truncated: it has a UTF-16 byte order mark, but is not valid UTF-16.')
+    try:
+        return content.decode('utf-8-sig')
+    except UnicodeDecodeError as problem:
+        with suppress(UnicodeDecodeError):
+            return content.decode(_locale_encoding())
+        line = content.count(b'\n', 0, problem.start) + 1
+        raise OptionsError(
+            f'{path}: byte {problem.start} is not valid UTF-8 (line {line}). Save the file as UTF-8.'
+        ) from problem
+
+
+def _locale_encoding() -> str:
+    # Only getencoding, which Python 3.11 added, ignores the UTF-8 mode that the subprocesses of a sweep run in.
+    return str(getattr(locale, 'getencoding', locale.getpreferredencoding)())
 
 
 def read_text(text: str, name: str, *, with_lines: bool = True) -> Document:

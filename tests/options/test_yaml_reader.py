@@ -178,7 +178,8 @@ def test_exponential_alias_expansion_is_rejected(kind):
         (b'# ' + b'x' * 2**18, '262144'),
     ],
 )
-def test_files_without_a_valid_mapping_are_rejected(tmp_path, content, message):
+def test_files_without_a_valid_mapping_are_rejected(tmp_path, content, message, monkeypatch):
+    monkeypatch.setattr('locale.getencoding', lambda: 'utf-8', raising=False)
     path = tmp_path / 'x.yml'
     path.write_bytes(content)
     with pytest.raises(OptionsError, match=message):

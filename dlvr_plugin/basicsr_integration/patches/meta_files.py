@@ -26,18 +26,18 @@ def install() -> None:
             vars(module)['open'] = _open_clip_list if name == 'reds_dataset' else _open_list
 
 
-def _open_list(path: Any, mode: str = 'r', **kwargs: Any) -> Any:
+def _open_list(file: Any, mode: str = 'r', *args: Any, **kwargs: Any) -> Any:
     if mode != 'r':
-        return open(path, mode, **kwargs)
-    return io.StringIO(''.join(f'{line}\n' for line in read_list(path).values()))
+        return open(file, mode, *args, **kwargs)
+    return io.StringIO(''.join(f'{line}\n' for line in read_list(file).values()))
 
 
-def _open_clip_list(path: Any, mode: str = 'r', **kwargs: Any) -> Any:
-    lines = read_list(path).values() if mode == 'r' and os.path.isfile(path) else ()
+def _open_clip_list(file: Any, mode: str = 'r', *args: Any, **kwargs: Any) -> Any:
+    lines = read_list(file).values() if mode == 'r' and os.path.isfile(file) else ()
     # A fork may use the columns after the frame count differently, so a list of clips is passed on unchanged.
     code = without_comments(source_of(sys.modules['basicsr.data.reds_dataset']))
     is_stock = re.search(r"frame_num, _\)? = line\.split\(' '\)", code)  # Python 3.10 adds the parenthesis
     pattern = r'[^\s"]+ \d+ \S+' + ('$' if is_stock else '')
     if mode != 'r' or (lines and all(re.match(pattern, line) for line in lines)):
-        return _open_list(path, mode, **kwargs)
-    return io.StringIO(''.join(format_meta_line(clip, *info) for clip, info in read_meta_info(path).items()))
+        return _open_list(file, mode, *args, **kwargs)
+    return io.StringIO(''.join(format_meta_line(clip, *info) for clip, info in read_meta_info(file).items()))

@@ -4,22 +4,22 @@ Projects that extend BasicSR, such as HAT, register their classes after the plug
 """
 
 import functools
-from collections.abc import Callable
 from typing import Any
 
 from dlvr_plugin.core.registries import REGISTRIES, is_of_plugin, log_name_conflict
+from dlvr_plugin.core.wrappers import Function, wrap
 
 
 @functools.cache
 def install() -> None:
     """Patch all of BasicSR's registries. Repeated calls have no effect."""
     for registry in REGISTRIES:
-        registry._do_register = functools.partial(_replace_or_register, registry, registry._do_register)
+        registry._do_register = wrap(registry._do_register, functools.partial(_replace_or_register, registry))
 
 
 def _replace_or_register(
-    registry: Any, original: Callable[..., None], name: str, obj: Any, *suffix: Any, **options: Any
-) -> None:
+    registry: Any, original: Function, name: str, obj: Any, /, *suffix: Any, **options: Any
+) -> Any:
     has_suffix = any((*suffix, *options.values()))
     if (
         not has_suffix
@@ -29,4 +29,4 @@ def _replace_or_register(
         del registry._obj_map[name]
         if taken is not obj:
             log_name_conflict(name, obj)
-    original(name, obj, *suffix, **options)
+    return original(name, obj, *suffix, **options)

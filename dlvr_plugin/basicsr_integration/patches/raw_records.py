@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+import cv2
 import lmdb
 import numpy as np
 
@@ -18,6 +19,7 @@ from dlvr_plugin.clips.lmdb_records import RawRecord, RecordMap, is_raw, open_en
 from dlvr_plugin.core.basicsr_api import from_basicsr, hash_source, is_missing
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.stock_functions import stock_hash
+from dlvr_plugin.core.wrappers import Function, wrap
 
 reds_dataset, img_util = from_basicsr('data.reds_dataset'), from_basicsr('utils.img_util')
 LmdbBackend = from_basicsr('utils.file_client', 'LmdbBackend')
@@ -31,7 +33,8 @@ def install() -> None:
         _map_lmdb_records()
         _decode_raw_records()
     has_stock_crop = hash_source(getattr(reds_dataset, 'paired_random_crop', None)) == _STOCK_CROP
-    if has_stock_crop and getattr(reds_dataset, 'imfrombytes', None) is img_util.imfrombytes:
+    has_stock_decoder = hash_source(getattr(reds_dataset, 'imfrombytes', None)) == stock_hash('imfrombytes')
+    if has_stock_crop and has_stock_decoder:
         _convert_after_cropping()
 
 
@@ -52,24 +55,21 @@ def _sharing_environments() -> Iterator[None]:
 
 
 def _map_lmdb_records() -> None:
-    original_init, original_get = LmdbBackend.__init__, LmdbBackend.get
     # A fork's version may translate keys or records.
-    is_stock = hash_source(original_get) == stock_hash('LmdbBackend.get')
+    is_stock = hash_source(LmdbBackend.get) == stock_hash('LmdbBackend.get')
 
-    @functools.wraps(original_init)
-    def init(self: Any, *args: Any, **kwargs: Any) -> None:
+    def init(original: Function, self: Any, /, *args: Any, **kwargs: Any) -> None:
         with _sharing_environments():
-            original_init(self, *args, **kwargs)
+            original(self, *args, **kwargs)
         self.record_maps = {name: RecordMap(Path(env.path()) / 'data.mdb') for name, env in self._client.items()}
 
-    @functools.wraps(original_get)
-    def get(self: Any, filepath: Any, client_key: str) -> Any:
+    def get(original: Function, self: Any, filepath: Any, client_key: str, /, *args: Any, **kwargs: Any) -> Any:
         content = self.record_maps[client_key].get(str(filepath).encode()) if is_stock else None
         if content is None:
-            content = original_get(self, filepath, client_key)
+            content = original(self, filepath, client_key, *args, **kwargs)
         if content is None:  # BasicSR's script includes this folder of the REDS download in the keys
-            content = original_get(self, f'X4/{filepath}', client_key)
-        if content is not None and is_raw(content):
+            content = original(self, f'X4/{filepath}', client_key, *args, **kwargs)
+        if isinstance(content, (bytes, memoryview)) and is_raw(content):
             folder = dict(zip(self._client, self.db_paths, strict=True))[client_key]
             return RawRecord(content, f'key {filepath} of {folder}')
         if isinstance(content, memoryview):  # a view into the memory-mapped LMDB that is about to be read in full
@@ -77,22 +77,26 @@ def _map_lmdb_records() -> None:
             return bytes(content)
         return content
 
-    LmdbBackend.__init__, LmdbBackend.get = init, get
+    LmdbBackend.__init__, LmdbBackend.get = wrap(LmdbBackend.__init__, init), wrap(LmdbBackend.get, get)
 
 
 def _decode_raw_records() -> None:
-    original_imfrombytes = img_util.imfrombytes
+    replace_everywhere(img_util.imfrombytes, wrap(img_util.imfrombytes, _decode))
 
-    @functools.wraps(original_imfrombytes)
-    def imfrombytes(content: Any, flag: str = 'color', float32: bool = False) -> np.ndarray:
-        if not isinstance(content, RawRecord):
-            return original_imfrombytes(content, flag, float32)
-        if flag == 'grayscale':
-            raise DataError(f'{content.source} is a raw color image. Reading it as {flag} is not supported.')
-        image = content.decode()
-        return _to_float(image) if float32 else image
 
-    replace_everywhere(original_imfrombytes, imfrombytes)
+def _decode(original: Function, content: Any, /, *args: Any, **kwargs: Any) -> Any:
+    if not isinstance(content, RawRecord):
+        return original(content, *args, **kwargs)
+    if hash_source(original) != stock_hash('imfrombytes'):  # a fork's version may convert the image in its own way
+        return original(cv2.imencode('.bmp', content.decode())[1].tobytes(), *args, **kwargs)
+    return _decode_raw(content, *args, **kwargs)
+
+
+def _decode_raw(content: RawRecord, flag: str = 'color', float32: bool = False) -> np.ndarray:
+    if flag == 'grayscale':
+        raise DataError(f'{content.source} is a raw color image. Reading it as {flag} is not supported.')
+    image = content.decode()
+    return _to_float(image) if float32 else image
 
 
 def _convert_after_cropping() -> None:

@@ -5,14 +5,18 @@ Programs that merely import BasicSR therefore get no bug fixes and keep their be
 
 import atexit
 import functools
+import inspect
+import os
 import sys
 import warnings
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 from dlvr_plugin.basicsr_integration.patch import replace_everywhere
 from dlvr_plugin.core.basicsr_api import from_basicsr, is_missing
 from dlvr_plugin.core.run_resources import RUN_RESOURCES
+from dlvr_plugin.core.wrappers import positional_names, with_arguments, wrap
 
 
 @functools.cache
@@ -40,12 +44,27 @@ def _replace(old: Callable[..., Any], new: Callable[..., Any]) -> None:
 
 
 def _starting_run(parse_options: Callable[..., Any]) -> Callable[..., Any]:
-    def start(root_path: Any, *args: Any, **kwargs: Any) -> Any:
+    def start(*args: Any, **kwargs: Any) -> Any:
         from dlvr_plugin.basicsr_integration.scripts.script_run import start_run
 
-        return start_run(lambda root: parse_options(root, *args, **kwargs), root_path, sys._getframe(1))
+        name, given = _find_root(parse_options, args, kwargs)
+
+        def parse(root: str) -> Any:
+            changed = {name: root} if Path(root) != Path(given) else {}
+            return with_arguments(parse_options, args, kwargs, **changed)()
+
+        return start_run(parse, given, sys._getframe(1))
 
     return start
+
+
+def _find_root(parse_options: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[str, Any]:
+    """Return the name and the value of the argument with the root folder, which a fork may have renamed or removed."""
+    arguments = inspect.signature(parse_options).bind(*args, **kwargs).arguments
+    for name in ('root_path', *positional_names(parse_options)[:1]):
+        if isinstance(arguments.get(name), (str, os.PathLike)):
+            return name, arguments[name]
+    return '', Path.cwd()
 
 
 def _ending_run(pipeline: Callable[..., Any]) -> Callable[..., Any]:
@@ -57,12 +76,15 @@ def _ending_run(pipeline: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _adapting_model(build_model: Callable[..., Any]) -> Callable[..., Any]:
-    def build(opt: dict[str, Any]) -> Any:
+    def build(*args: Any, **kwargs: Any) -> Any:
         caller = sys._getframe(1)
         if caller.f_globals['__name__'].startswith('dlvr_plugin.'):
-            return build_model(opt)
+            return build_model(*args, **kwargs)
         from dlvr_plugin.basicsr_integration.scripts.script_run import build_without_start
 
-        return build_without_start(build_model, opt, caller)
+        def adapt(original: Callable[..., Any], opt: Any, /, *others: Any, **named: Any) -> Any:
+            return build_without_start(lambda given: original(given, *others, **named), opt, caller)
+
+        return wrap(build_model, adapt)(*args, **kwargs)
 
     return build

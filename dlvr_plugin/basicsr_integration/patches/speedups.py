@@ -22,6 +22,7 @@ from dlvr_plugin.core.basicsr_api import from_basicsr, hash_source, is_missing
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.stock_functions import STOCK_FUNCTIONS, stock_hash
 from dlvr_plugin.core.versions import has_fused_adam
+from dlvr_plugin.core.wrappers import Function, wrap
 from dlvr_plugin.options.registered import OPTIMIZERS
 
 EDVR = from_basicsr('archs.edvr_arch', 'EDVR')
@@ -31,7 +32,7 @@ _BASICSR_GET_OPTIMIZER = getattr(BaseModel, 'get_optimizer', None)
 _STOCK_GET_OPTIMIZER = STOCK_FUNCTIONS['BaseModel.get_optimizer'][1:]
 
 
-def get_optimizer(self: BaseModel, optim_type: str, params: Iterable[Any], lr: float, **kwargs: Any) -> Optimizer:
+def get_optimizer(self: BaseModel, optim_type: str, *args: Any, **kwargs: Any) -> Optimizer:
     """Build an optimizer. The fused implementation is used if available, unless the options disable it.
 
     If a fork has changed this method, its version builds all types that it supports.
@@ -42,7 +43,11 @@ def get_optimizer(self: BaseModel, optim_type: str, params: Iterable[Any], lr: f
     is_replaced = optim_type in OPTIMIZERS and hash_source(_BASICSR_GET_OPTIMIZER) in _STOCK_GET_OPTIMIZER
     if _BASICSR_GET_OPTIMIZER is not None and not is_replaced:
         with suppress(NotImplementedError):
-            return _BASICSR_GET_OPTIMIZER(self, optim_type, params, lr, **kwargs)
+            return _BASICSR_GET_OPTIMIZER(self, optim_type, *args, **kwargs)
+    return _build_optimizer(optim_type, *args, **kwargs)
+
+
+def _build_optimizer(optim_type: str, params: Iterable[Any], lr: float, **kwargs: Any) -> Optimizer:
     if optim_type not in OPTIMIZERS:
         raise InvalidValueError(f'The optimizer type must be one of {", ".join(OPTIMIZERS)}, got {optim_type!r}.')
     can_fuse = 'fused' in inspect.signature(OPTIMIZERS[optim_type]).parameters and has_fused_adam(torch.device('cpu'))
@@ -76,7 +81,11 @@ _LOSS_PATCHES: dict[Any, str] = {
 
 def add_optimizers() -> None:
     """Patch BasicSR's models to support the plugin's optimizer types in addition to the built-in types."""
-    BaseModel.get_optimizer = get_optimizer
+    BaseModel.get_optimizer = wrap(_BASICSR_GET_OPTIMIZER, _get_optimizer) if _BASICSR_GET_OPTIMIZER else get_optimizer
+
+
+def _get_optimizer(original: Function, self: BaseModel, optim_type: str, /, *args: Any, **kwargs: Any) -> Optimizer:
+    return get_optimizer(self, optim_type, *args, **kwargs)
 
 
 @functools.cache
@@ -90,7 +99,7 @@ def install() -> None:
     else:
         note_skipped('BaseModel.reduce_loss_dict')
     if hash_source(getattr(EDVR, 'forward', None)) == edvr_parts.EDVR_PARTS.source:
-        EDVR.forward = functools.wraps(EDVR.forward)(edvr_parts.forward)
+        EDVR.forward = wrap(EDVR.forward, lambda original, net, windows, /: edvr_parts.forward(net, windows))
     elif not is_missing(EDVR):
         note_skipped('EDVR.forward')
     log_skipped()

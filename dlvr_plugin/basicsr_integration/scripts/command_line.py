@@ -2,10 +2,12 @@
 
 import argparse
 import ast
+import io
 import re
+import sys
 import traceback
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -20,8 +22,8 @@ from dlvr_plugin.options.find_problems import check_options, find_problems, is_t
 from dlvr_plugin.options.given_options import GivenOptions
 from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
 from dlvr_plugin.options.output_paths import resolve_output_paths
-from dlvr_plugin.options.problems import OptionsError, value_at
-from dlvr_plugin.options.yaml_reader import Document, force, read_file, read_text
+from dlvr_plugin.options.problems import KeyPath, OptionsError, value_at
+from dlvr_plugin.options.yaml_reader import Document, decode_options, force, read_file, read_text
 
 
 class TolerantOptions(GivenOptions):
@@ -60,6 +62,29 @@ class TolerantOptions(GivenOptions):
                 super().check_resumable(state, file)
         except OptionsError as error:
             self.warnings.append(f'Continuing, although the option check failed. dlvr train would stop with: {error}')
+
+
+@contextmanager
+def reading_utf8() -> Iterator[None]:
+    """Temporarily shadow ``open`` in BasicSR's option parser, which would read a file in the locale's encoding."""
+    names = vars(sys.modules['basicsr.utils.options'])
+    if 'open' in names:
+        yield
+        return
+    names['open'] = _open_options
+    try:
+        yield
+    finally:
+        del names['open']
+
+
+def _open_options(file: Any, mode: str = 'r', *args: Any, **kwargs: Any) -> Any:
+    if mode not in ('r', 'rt') or args or kwargs:
+        return open(file, mode, *args, **kwargs)
+    with open(file, 'rb') as source:  # it may be a pipe
+        stream = io.StringIO(decode_options(source.read(), file), newline=None)
+    stream.name = str(file)  # for YAML's errors
+    return stream
 
 
 def adapt_argument(word: str) -> str:
@@ -124,42 +149,59 @@ def _read_arguments(argv: Sequence[str]) -> argparse.Namespace:
 
 def read_num_gpu(argv: Sequence[str]) -> object:
     """Return ``num_gpu`` before BasicSR's parser resolves it and starts the launcher, or None if it is unknown."""
-    with suppress(argparse.ArgumentError, OSError, UnicodeError, yaml.YAMLError):  # BasicSR reports these
+    with suppress(argparse.ArgumentError, OSError, OptionsError, yaml.YAMLError):  # BasicSR reports these
         args = _read_arguments(argv)
         forced = [
             value for key, _, value in (each.partition('=') for each in args.force_yml) if key.strip() == 'num_gpu'
         ]
         if not forced and args.opt and Path(args.opt).is_file():  # a pipe can be read only once
-            content = yaml.load(Path(args.opt).read_bytes(), yaml.BaseLoader)  # accepts a fork's own tags
+            text = decode_options(Path(args.opt).read_bytes(), args.opt)
+            content = yaml.load(text, yaml.BaseLoader)  # accepts a fork's own tags
             forced = [content.get('num_gpu', '~')] if isinstance(content, dict) else []
         return yaml.safe_load(str(forced[-1])) if forced else None
     return None
 
 
 def report_option_problems(argv: Sequence[str], failure: BaseException | None = None) -> None:
-    """Log the problems in the option file and the overrides of a script that has failed.
+    """Log the result of ``describe_option_problems``."""
+    if problems := describe_option_problems(argv, failure):
+        get_logger().error(f'The options may have caused the error above. {problems}')
 
-    A file without the plugin's classes may have a fork's options, so only the keys that ``failure`` mentions count.
+
+def describe_option_problems(argv: Sequence[str], failure: BaseException | None = None) -> str:
+    """Return the problems in the option file and the overrides of a script that has failed, or ''.
+
+    A file without the plugin's classes may have a fork's options, so only those that fit ``failure`` count.
     """
     args = _read_arguments(argv)
     if args.opt is None:
-        return
+        return ''
     try:
         document = read_file(args.opt)
-        Path(args.opt).read_text(encoding=None)  # BasicSR accepts fewer encodings
         force(document, args.force_yml)
-        if uses_plugin(document.value):
+        if _may_use_plugin(document.value):
             num_gpu = None if gpus_of_run() else 0  # BasicSR runs with fewer GPUs, but not with none
             check_options(document, is_train=is_training(document.value), num_gpu=num_gpu)
         elif failure is not None:
-            words = set(re.findall(r'\w+', ''.join(traceback.format_exception(failure, limit=-1, chain=False))))
             _, found = find_problems(document.value, is_train=is_training(document.value))
-            refuse(document, [each for each in found if each.key and each.key[-1] in words])
+            refuse(document, [each for each in found if each.key and _is_suspect(document.value, each.key, failure)])
             if isinstance(failure, KeyError) and failure.args == ('suffix',):
-                get_logger().error(
-                    "BasicSR's own loop requires val.suffix. Set it to ~ to name the images after the run."
-                )
-    except UnicodeDecodeError as error:
-        get_logger().error(f'BasicSR cannot decode {args.opt} as {error.encoding}. Save it as plain ASCII text.')
+                return "BasicSR's own loop requires val.suffix. Set it to ~ to name the images after the run."
     except OptionsError as problems:
-        get_logger().error(f'The options may have caused the error above. {problems}')
+        return str(problems)
+    return ''
+
+
+def _is_suspect(opt: Mapping[str, Any], key: KeyPath, failure: BaseException) -> bool:
+    """Return True if a failure mentions a key or its value, or may come from a number that was read as a string."""
+    words = set(re.findall(r'\w+', ''.join(traceback.format_exception(failure, limit=-1, chain=False))))
+    text = value if isinstance(value := value_at(opt, key), str) else ''
+    is_quoted = isinstance(failure, TypeError) and re.fullmatch(r'[-+]?[\d.]+([eE][-+]?\d+)?', text)
+    return bool(words & {key[-1], text} or is_quoted)
+
+
+def _may_use_plugin(opt: Mapping[str, Any]) -> bool:
+    try:
+        return uses_plugin(opt)
+    except (TypeError, AttributeError):  # a value in place of a section, which the check names
+        return True

@@ -17,7 +17,7 @@ from dlvr_plugin.options.set_names import name_apart
 
 
 def build_explained_dataset(
-    build: Callable[..., Any], options: Mapping[str, Any], *args: Any, run_options: Mapping[str, Any], **kwargs: Any
+    build: Callable[..., Any], options: Mapping[str, Any], /, *args: Any, run_options: Mapping[str, Any], **kwargs: Any
 ) -> Any:
     """Call the script's ``build_dataset``. Raise UserError for a missing option, or mismatched or empty test data."""
     is_unused = options.get('phase') != 'train' and run_options.get('val') is None

@@ -29,8 +29,8 @@ def accepting_lists_of_roots() -> Iterator[None]:
         yield
         return
 
-    def expanduser(value: Any) -> Any:
-        return [expanduser(each) for each in value] if isinstance(value, list) else os.path.expanduser(value)
+    def expanduser(path: Any) -> Any:
+        return [expanduser(each) for each in path] if isinstance(path, list) else os.path.expanduser(path)
 
     vars(options)['osp'] = SimpleNamespace(**{**vars(os.path), 'expanduser': expanduser})
     try:

@@ -4,16 +4,15 @@ Argument parsing, output paths and the start check are always patched in. The da
 safeguards are only added if the option file uses the plugin.
 """
 
-import errno
 import re
 import sys
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from types import FrameType, TracebackType
+from types import FrameType, FunctionType
 from typing import Any
+from weakref import WeakKeyDictionary
 
 from dlvr_plugin.basicsr_integration.bug_fixes import bug_fixes, fix_bugs
 from dlvr_plugin.basicsr_integration.patch import log_skipped
@@ -24,7 +23,7 @@ from dlvr_plugin.basicsr_integration.scripts.command_line import (
     check_training_file,
     read_forced_sections,
     read_num_gpu,
-    report_option_problems,
+    reading_utf8,
     warn_of_wrong_arguments,
 )
 from dlvr_plugin.basicsr_integration.scripts.dataset_options import build_explained_dataset
@@ -47,19 +46,19 @@ from dlvr_plugin.basicsr_integration.scripts.run_folders import (
     choose_root,
     lock_run_folder,
 )
+from dlvr_plugin.basicsr_integration.scripts.script_errors import shorten_user_errors
 from dlvr_plugin.core.basicsr_api import get_logger, hash_source, source_of
-from dlvr_plugin.core.command import explain_environment, report_error
-from dlvr_plugin.core.errors import DataError, UserError, with_causes
+from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.log import open_script_log
 from dlvr_plugin.core.run_devices import check_devices, describe_devices, requesting_gpus, resolve_devices
 from dlvr_plugin.core.run_resources import RUN_RESOURCES, close_with_caller
 from dlvr_plugin.core.stock_functions import stock_hash
-from dlvr_plugin.core.system import LESS_MEMORY, is_out_of_memory
 from dlvr_plugin.core.user_modules import load_user_classes
+from dlvr_plugin.core.wrappers import Function, wrap
 from dlvr_plugin.data.clip_frames import disable_clip_caches
 from dlvr_plugin.evaluation.start.check import Pairs, check_start
-from dlvr_plugin.evaluation.start.step_watch import is_stock
-from dlvr_plugin.evaluation.validation import validate
+from dlvr_plugin.evaluation.validation import validate_in_place_of
 from dlvr_plugin.evaluation.validation_metrics import load_metrics
 from dlvr_plugin.options.arguments import check_launcher
 from dlvr_plugin.options.capabilities import Capabilities, capabilities_of, decide_capabilities
@@ -72,10 +71,10 @@ from dlvr_plugin.training.progress import init_wandb_logger
 from dlvr_plugin.weights.held_losses import log_recipes
 from dlvr_plugin.weights.training_state import remove_old_states
 
-_DISK_FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 _STOCK_TRAINING_LOOP = stock_hash('train_pipeline')
 _STOCK_TEST_LOOP, _STOCK_WANDB = stock_hash('test_pipeline'), stock_hash('init_wandb_logger')
 _STOCK_SAMPLER = stock_hash('EnlargedSampler.__iter__')
+_ORIGINALS: WeakKeyDictionary[Function, Function] = WeakKeyDictionary()  # by the wrapper in a script's globals
 
 
 def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: FrameType) -> Any:
@@ -93,14 +92,14 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
         InvalidValueError: If a distributed launch is missing ``--launcher``, or an option requires ``dlvr train``.
     """
     RUN_RESOURCES.close()
-    _shorten_user_errors()
+    shorten_user_errors()
     sys.argv[1:] = map(adapt_argument, sys.argv[1:])
     script = pipeline.f_globals
     restore_functions(script)
     RUN_RESOURCES.callback(restore_functions, script)
     _patch_basicsr(script)
     root = choose_root(script_root)
-    with accepting_lists_of_roots(), requesting_gpus(num_gpu := read_num_gpu(sys.argv[1:])):
+    with accepting_lists_of_roots(), reading_utf8(), requesting_gpus(num_gpu := read_num_gpu(sys.argv[1:])):
         parsed = parse(str(root))
     opt, *rest = parsed if isinstance(parsed, tuple) else (parsed,)
     check_launcher(is_distributed=opt['dist'])
@@ -110,7 +109,7 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
         opt = PinnedOptions({**opt, 'root_path': str(root)})
     if rest:
         read_forced_sections(opt, forced := getattr(rest[0], 'force_yml', None) or [])
-        apply_given_root(opt, rest[0].opt, forced)
+        apply_given_root(opt, getattr(rest[0], 'opt', ''), forced)
     warnings = resolve_devices(opt, num_gpu, checks=False)
     RUN_RESOURCES.enter_context(requesting_gpus(opt.get('num_gpu')))
     load_user_classes(opt.get('imports') or ())
@@ -118,11 +117,9 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
     if capabilities.has_safeguards:  # a fork may parse its options in a function that returns at once
         close_with_caller(pipeline)
     reject_ignored_options(opt, capabilities)
-    adapters: dict[str, Callable[..., Any]] = {'get_root_logger': open_script_log, 'make_exp_dirs': _make_folders}
-    script.update({name: _Adapter(each, script[name]) for name, each in adapters.items() if name in script})
+    datasets = partial(build_explained_dataset, run_options=opt)
+    _adapt(script, {'get_root_logger': open_script_log, 'make_exp_dirs': _make_folders, 'build_dataset': datasets})
     _choose_default_weights(opt)
-    if 'build_dataset' in script:
-        script['build_dataset'] = _Adapter(build_explained_dataset, script['build_dataset'], run_options=opt)
     if capabilities.loop_options or uses_plugin(opt):
         notes = resolve_output_paths(opt, root) + find_existing_lmdbs(opt)
         disable_clip_caches(opt)
@@ -140,7 +137,7 @@ def build_without_start(build_model: Callable[..., Any], opt: dict[str, Any], pi
     if not uses_plugin(opt):
         return build_model(opt)
     _choose_default_weights(opt)
-    _shorten_user_errors()
+    shorten_user_errors()
     _patch_basicsr(pipeline.f_globals)
     load_user_classes(opt.get('imports') or ())
     reject_ignored_options(opt, capabilities := _inspect_script(opt, pipeline))
@@ -167,7 +164,7 @@ def _choose_default_weights(opt: dict[str, Any]) -> None:
         opt['prefer_ema'] = False
 
 
-def _make_folders(make: Callable[..., Any], opt: dict[str, Any], *args: Any, **kwargs: Any) -> Any:
+def _make_folders(make: Callable[..., Any], opt: dict[str, Any], /, *args: Any, **kwargs: Any) -> Any:
     check_devices(opt)  # before an earlier run of this name is archived
     return make(opt, *args, **kwargs)
 
@@ -212,20 +209,20 @@ class _PlainRun:
 
     def adapt(self, script: dict[str, Any]) -> None:
         """Wrap the functions that the BasicSR script has."""
-        script.update({name: _Adapter(each, script[name]) for name, each in self._adapters().items() if name in script})
+        _adapt(script, self._adapters())
 
     def _adapters(self) -> dict[str, Callable[..., Any]]:
         names = ('CPUPrefetcher', 'CUDAPrefetcher') if self._capabilities.has_safeguards else ()
         prefetchers = dict.fromkeys(names, self._build_prefetcher)
-        return {'build_dataloader': self.build_dataloader, 'build_model': self.build_model, **prefetchers}
+        return {'build_dataloader': self.build_dataloader, 'build_model': self._call_build_model, **prefetchers}
 
-    def _build_prefetcher(self, build: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+    def _build_prefetcher(self, build: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         prefetcher = build(*args, **kwargs)
-        if is_stock(type(self._train_set)):
-            prefetcher.next, prefetcher.reset = (partial(_load, each) for each in (prefetcher.next, prefetcher.reset))
+        if is_known_code(type(self._train_set)):
+            prefetcher.next, prefetcher.reset = wrap(prefetcher.next, _load), wrap(prefetcher.reset, _load)
         return prefetcher
 
-    def build_dataloader(self, build: Callable[..., Any], dataset: Any, options: Any, *args: Any, **kwargs: Any) -> Any:
+    def build_dataloader(self, build: Function, dataset: Any, options: Any, /, *args: Any, **kwargs: Any) -> Any:
         loader = build(dataset, options, *args, **kwargs)
         if options.get('phase') == 'train':
             self._train_set = dataset
@@ -233,6 +230,9 @@ class _PlainRun:
             sections = (key for key, each in self._opt['datasets'].items() if each is options)
             self._val_loaders[next(sections, f'{options.get("phase")} {len(self._val_loaders) + 1}')] = loader
         return loader
+
+    def _call_build_model(self, build: Function, opt: dict[str, Any], /, *args: Any, **kwargs: Any) -> Any:
+        return self.build_model(lambda given: build(given, *args, **kwargs), opt)
 
     def build_model(self, build: Callable[..., Any], opt: dict[str, Any]) -> Any:
         """Build and check the model. A modified script may use it in any way, so its data is not sampled."""
@@ -262,26 +262,27 @@ class _ScriptRun(_PlainRun):
         of_training = self._training.adapters if self._training else {}
         return {**super()._adapters(), 'init_wandb_logger': self.init_wandb_logger, **of_training}
 
-    def build_dataloader(self, build: Callable[..., Any], dataset: Any, options: Any, *args: Any, **kwargs: Any) -> Any:
+    def build_dataloader(self, build: Function, dataset: Any, options: Any, /, *args: Any, **kwargs: Any) -> Any:
         if self._training and options['phase'] == 'train':
             build = partial(self._training.build_dataloader, build)
         return super().build_dataloader(build, dataset, options, *args, **kwargs)
 
-    def init_wandb_logger(self, original: Callable[..., Any], opt: dict[str, Any]) -> None:
-        (init_wandb_logger if self._capabilities.has_wandb_setup else original)(opt)
+    def init_wandb_logger(self, original: Function, /, *args: Any, **kwargs: Any) -> Any:
+        return (init_wandb_logger if self._capabilities.has_wandb_setup else original)(*args, **kwargs)
 
     def build_model(self, build: Callable[..., Any], opt: dict[str, Any]) -> Any:
         """Build and check the model, and install the safeguards and the plugin's validation loop."""
         self._prepare(opt)
         model = _build_plain_model(build, opt)
-        model.validation = partial(validate, model)
+        if hasattr(model, 'validation'):
+            model.validation = wrap(model.validation, partial(validate_in_place_of, model))
         if opt['is_train']:
             reject_misplaced_losses(opt, model)
         check_start(model, self._val_loaders if opt.get('val') is not None else {}, train_set=self._train_set)
         if self._training:
             self._training.attach(model, list(self._val_loaders.values()))
         elif opt['is_train'] and not opt.get('rank') and (keep_last := (opt.get('logger') or {}).get('keep_last')):
-            model.save = partial(_save_and_prune, model.save, opt, int(keep_last), FiniteTensors(model))
+            model.save = wrap(model.save, partial(_save_and_prune, opt, int(keep_last), FiniteTensors(model)))
         return model
 
     def _prepare(self, opt: dict[str, Any]) -> None:
@@ -301,22 +302,25 @@ class _ScriptRun(_PlainRun):
         load_metrics(opt.get('val'))
 
 
-class _Adapter(partial[Any]):
-    """A ``functools.partial`` subclass that identifies a BasicSR function as patched by the plugin.
-
-    The original function is stored in ``args[0]``, which allows ``restore_functions`` to undo the patch.
-    """
+def _adapt(script: dict[str, Any], adapters: dict[str, Function]) -> None:
+    """Wrap the functions that a script has. Each adapter receives the original function as its first argument."""
+    for name, adapter in adapters.items():
+        if callable(original := script.get(name)):
+            script[name] = wrap(original, adapter)
+            _ORIGINALS[script[name]] = original
 
 
 def restore_functions(script: dict[str, Any]) -> None:
     """Restore a script's original functions, in case an earlier run in the same process replaced them."""
-    script.update({name: each.args[0] for name, each in script.items() if isinstance(each, _Adapter)})
+    for name, each in list(script.items()):
+        while type(each) is FunctionType and each in _ORIGINALS:
+            each = script[name] = _ORIGINALS[each]
 
 
-def _load(load: Callable[[], Any]) -> Any:
+def _load(load: Function, /, *args: Any, **kwargs: Any) -> Any:
     """Report the errors with which BasicSR's crop rejects a pair as the user's, together with their options."""
     try:
-        return load()
+        return load(*args, **kwargs)
     except ValueError as error:
         if found := re.findall(r'(?:Scale mismatches|LQ \(.*\) is smaller).*', str(error).replace("', '", '')):
             option = 'scale' if found[-1].startswith('Scale') else 'datasets.train.gt_size'
@@ -325,7 +329,7 @@ def _load(load: Callable[[], Any]) -> Any:
 
 
 def _save_and_prune(
-    save: Callable[..., Any], opt: dict[str, Any], keep: int, tensors: FiniteTensors, /, *args: Any, **kwargs: Any
+    opt: dict[str, Any], keep: int, tensors: FiniteTensors, save: Function, /, *args: Any, **kwargs: Any
 ) -> Any:
     result = save(*args, **kwargs)
     if name := tensors.find_problem() or (opt['path'].get('resume_state') and tensors.corrupt_at_start):
@@ -342,26 +346,3 @@ def _patch_basicsr(script: dict[str, Any]) -> None:
     for patch in bug_fixes():
         if getattr(patch.owner, '__name__', '') == 'basicsr.train' and script['__name__'] in sys.modules:
             replace(patch, owner=sys.modules[script['__name__']]).apply()
-
-
-def _shorten_user_errors() -> None:
-    """Install an exception hook that prints user errors and machine problems without a traceback, as ``dlvr`` does."""
-
-    def hook(kind: type[BaseException], error: BaseException, trace: TracebackType | None) -> None:
-        is_full = any(getattr(each, 'errno', None) in _DISK_FULL for each in with_causes(error))
-        if isinstance(error, Exception) and (isinstance(error, UserError) or is_full or explain_environment(error)):
-            report_error(error)
-            may_be_options = 'TypeError' in str(error)  # a quoted number in a dataset is reported as a bad sample
-        elif is_out_of_memory(error):
-            sys.__excepthook__(kind, error, trace)
-            get_logger().error(f'Out of memory. {LESS_MEMORY}')
-            may_be_options = False
-        else:
-            sys.__excepthook__(kind, error, trace)
-            may_be_options = isinstance(error, Exception)
-        if may_be_options:
-            with suppress(Exception):  # a second traceback would hide the first
-                report_option_problems(sys.argv[1:], error)
-
-    if sys.excepthook is sys.__excepthook__:
-        sys.excepthook = hook
