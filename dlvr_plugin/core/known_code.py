@@ -42,7 +42,7 @@ def is_known_code(thing: object) -> bool:
                 if (parts := _parts_of(each)) is None:
                     return False
                 pending += parts
-    except Exception:  # a proxy object can fail on any access
+    except Exception:  # as for a class without a file, or a proxy object
         return False
     return True
 
@@ -76,8 +76,9 @@ def _parts_of_definition(definition: Any) -> list[Any] | None:
     if package in _LIBRARIES or package == 'dlvr_plugin':
         return None if module.startswith(_COMPILERS) else parts
     if is_class:
-        file = getattr(sys.modules.get(module), '__file__', None) or ''
-        return parts if package == 'basicsr' and definition.__qualname__ in _stock_lines(file) else None
+        names = vars(sys.modules[module])
+        is_listed = package == 'basicsr' and names.get(definition.__name__) is definition
+        return parts if is_listed and definition.__name__ in _stock_lines(names['__file__']) else None
     code = definition.__code__
     if not any(code.co_firstlineno in lines for lines in _stock_lines(code.co_filename).values()):
         return None
