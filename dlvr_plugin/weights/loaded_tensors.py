@@ -8,6 +8,7 @@ import torch
 from torch import nn
 
 from dlvr_plugin.core.errors import CheckpointError
+from dlvr_plugin.core.known_code import is_known_code
 
 _RECORDS = 'dlvr_partial_loads'  # the attribute of the model
 _UNUSED = 'dlvr_unused_tensors'
@@ -34,10 +35,16 @@ def record_load(model: Any, letter: str, net: nn.Module, result: Any, path: str 
     unused = [name for name in getattr(result, 'unexpected_keys', ()) if name.partition('.')[0] in parts]
     vars(model).setdefault(_UNUSED, {})[letter] = path, [name for name in unused if name.endswith('.weight')]
     missing = [name for name in getattr(result, 'missing_keys', ()) if name in parameters]
+    supplied = len(parameters) - len(missing)
+    # A part with a file of its own, such as spynet with spynet_path, is not random.
+    options = model.opt.get(f'network_{letter}') or {}
+    missing = [
+        name for name in missing if not (supplied and any(options.get(f'{part}_path') for part in name.split('.')))
+    ]
     records = vars(model).setdefault(_RECORDS, {})
     is_completing = records.pop(letter, None) is not None  # a custom model may load several files
     if missing and not is_completing:
-        records[letter] = PartialLoad(path, len(parameters) - len(missing), len(parameters), missing[0], _checksum(net))
+        records[letter] = PartialLoad(path, supplied, supplied + len(missing), missing[0], _checksum(net))
 
 
 def partial_loads(model: Any) -> dict[str, PartialLoad]:
@@ -45,15 +52,18 @@ def partial_loads(model: Any) -> dict[str, PartialLoad]:
     return {
         letter: load
         for letter, load in vars(model).get(_RECORDS, {}).items()
-        if _checksum(model.get_bare_model(vars(model)[f'net_{letter}'])) == load.checksum
+        if _checksum(_network(model, letter)) == load.checksum
     }
 
 
-def describe_partial_loads(model: Any) -> Iterator[str]:
+def describe_partial_loads(model: Any, *, is_known: bool = True) -> Iterator[str]:
     """Yield a warning for each network with missing or unused tensors in a test, or mostly missing ones in training.
 
+    A user's code may supply the other tensors. So unless the network is known, and the script and the model are too
+    (``is_known``), the only warning is for a checkpoint that has supplied nothing.
+
     Raises:
-        CheckpointError: If the checkpoint of the generator has supplied no tensor.
+        CheckpointError: If the checkpoint of a known generator has supplied no tensor.
     """
     for letter, load in partial_loads(model).items():
         found = (
@@ -61,15 +71,18 @@ def describe_partial_loads(model: Any) -> Iterator[str]:
             f'network_{letter}. For example, {load.first_missing} is missing or has another shape.'
         )
         fix = f'match network_{letter} to the checkpoint, and set path.strict_load_{letter}: true.'
-        if letter == 'g' and not load.supplied:
+        if not (is_known and is_known_code(_network(model, letter))):
+            yield from [f'{found} To use it, {fix}'] * (not load.supplied)
+        elif letter == 'g' and not load.supplied:
             scratch = ' To train from scratch, set path.pretrain_network_g: ~.' * bool(model.opt['is_train'])
             raise CheckpointError(f'{found} To use it, {fix}{scratch}')
-        if not model.opt['is_train']:
+        elif not model.opt['is_train']:
             yield f'{found} The other tensors are random, so the scores are wrong. To test it, {fix}'
         elif 2 * load.supplied <= load.total:
             yield f'{found} The other tensors are trained from scratch. If that is not intended, {fix}'
     path, unused = vars(model).get(_UNUSED, {}).get('g', ('', ()))
-    if unused and not model.opt['is_train'] and 'g' not in partial_loads(model):
+    is_test = is_known and not model.opt['is_train']
+    if unused and is_test and 'g' not in partial_loads(model) and is_known_code(_network(model, 'g')):
         yield (
             f'path.pretrain_network_g: {path} has {len(unused)} layers that are missing from network_g, such as '
             f'{unused[0]}, so the scores are not for that model. Match network_g to the checkpoint, and set '
@@ -77,6 +90,12 @@ def describe_partial_loads(model: Any) -> Iterator[str]:
         )
 
 
+def _network(model: Any, letter: str) -> Any:
+    return model.get_bare_model(vars(model)[f'net_{letter}'])
+
+
 @torch.no_grad()
 def _checksum(net: nn.Module) -> float:
-    return sum(float(each.float().nan_to_num().abs().sum()) for each in net.parameters())
+    """Add up the extremes of the parameters. Unlike a tensor's sum, they are the same in any layout, on any device."""
+    dense = (each for each in net.parameters() if not (nn.parameter.is_lazy(each) or each.is_sparse) and each.numel())
+    return sum(float(each.abs().nan_to_num().max()) for each in dense)
