@@ -279,6 +279,7 @@ NAMES = {  # old name -> new name, for objects that were renamed or moved out of
     'data.degradations.bicubic_kernel': 'ops.resize.bicubic_kernel',
     'data.restored_clips.RestoredClips': 'clips.clip_reader.ClipReader',
     'data.store_writer.complete_folder': 'core.filesystem.files.atomic_folder',
+    'evaluation.start.step_watch.is_stock': 'core.known_code.is_known_code',
     'evaluation.validation.has_framework_loop': 'evaluation.own_loops.has_stock_loop',
     'files.write_whole': 'core.filesystem.files.write_atomic',
     'host.Adaptation': 'basicsr_integration.patch.Patch',

@@ -1,24 +1,21 @@
 """Samples a few small, detailed pairs of input and ground truth from a training or test set."""
 
-import io
-import pickle
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
-from copy import deepcopy
+from copy import copy, deepcopy
+from dataclasses import replace
 from itertools import islice, product
-from types import FunctionType, ModuleType
 from typing import Any, NamedTuple
 
 import numpy as np
 import torch
 from basicsr.data import build_dataset
-from basicsr.utils import FileClient
 from torch import Tensor
 
 from dlvr_plugin.archs import NetworkSpec, spec_of
-from dlvr_plugin.core.errors import UserError
+from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.log import muted
 from dlvr_plugin.core.random_state import random_states_kept, seed_cpu
+from dlvr_plugin.data.clip_dataset import ClipDataset
 from dlvr_plugin.data.clip_frames import read_clip_frames
 from dlvr_plugin.evaluation.validation_frames import has_whole_clips, list_frames
 
@@ -27,8 +24,8 @@ _NUM_CANDIDATES, _NUM_PAIRS, _NUM_TEST_SAMPLES = 16, 5, 3
 _LEAST_CONTRAST = 2  # gray levels
 _TEST_SIDE = 128  # ground-truth pixels
 # A flip or a reversal would give each sample another direction of shift.
-_UNAUGMENTED = {'use_hflip': False, 'use_rot': False, 'random_reverse': False, 'flip_sequence': False}
-_PLAIN_CLIPS = {'interval_list': [1], 'moving_first_frame': 0.0, 'palindrome': False, 'gt_frames': 'all'}
+_UNAUGMENTED: dict[str, Any] = {'use_hflip': False, 'use_rot': False, 'random_reverse': False}
+_PLAIN_CLIPS: dict[str, Any] = {'interval_list': (1,), 'moving_first_frame': 0.0, 'palindrome': False}
 
 
 class Pair(NamedTuple):
@@ -44,56 +41,38 @@ def to_gray_levels(frame: Tensor) -> np.ndarray:
 
 
 def isolated(dataset: Any) -> Any:
-    """Return a copy of a dataset that has its own counters and random generators, but shares its arrays and files.
-
-    Raises:
-        Exception: If the dataset has a finalizer, or contains something else that cannot be pickled.
-    """
-    if _cleans_up(dataset):
-        raise TypeError(f'a copy of {type(dataset).__name__} would run its __del__')
-    shared: list[Any] = []
-
-    class Pickler(pickle.Pickler):
-        def persistent_id(self, value: Any) -> int | None:
-            if not isinstance(
-                value, (Tensor, np.ndarray, type, FunctionType, ModuleType, FileClient)
-            ) and not _cleans_up(value):
-                return None
-            shared.append(value)
-            return len(shared) - 1
-
-    class Unpickler(pickle.Unpickler):
-        def persistent_load(self, index: int) -> Any:
-            return shared[index]
-
-    Pickler(file := io.BytesIO()).dump(dataset)
-    return Unpickler(io.BytesIO(file.getvalue())).load()
-
-
-def _cleans_up(value: Any) -> bool:
-    return hasattr(type(value), '__del__')
+    """Return a copy of a known dataset that can be read without changing the original, or else the dataset itself."""
+    if not is_known_code(dataset):  # only dry runs read it, and a copy could run its __del__
+        return dataset
+    copied = copy(dataset)
+    if hasattr(copied, 'io_backend_opt'):  # BasicSR's datasets remove its type when they open their files
+        copied.io_backend_opt = dict(copied.io_backend_opt)
+    return copied
 
 
 def training_pairs(opt: Mapping[str, Any], built: Any = None) -> list[Pair]:
     """Return samples from all parts of the training set, or none if it does not return pairs.
 
-    They come from a second dataset, because reading changes the state of some, such as ``Vimeo90KDataset``.
-    ``built`` is the run's own dataset, if there is one.
+    ``built`` is the run's own dataset, if there is one. Building it again could make the other ranks time out.
     """
     length, pairs = _length_for(spec_of(opt.get('network_g'))), []
     with muted(), random_states_kept():
         seed_cpu(0)
-        dataset = _plain_dataset(opt, built)
+        if built is None:
+            built = build_dataset(
+                {**deepcopy(opt['datasets']['train']), 'scale': opt.get('scale', 1), 'phase': 'train'}
+            )
+        dataset = _without_augmentation(isolated(built))
         for index in np.linspace(0, len(dataset) - 1, _NUM_CANDIDATES).astype(int).tolist():
-            if (pair := _pair_in(dataset[index], length)) is None:
+            if (pair := _pair_in(dataset[index], length, is_centered=dataset is not built)) is None:
                 return []
             pairs.append(pair)
     return _most_detailed(pairs)
 
 
-def validation_pairs(opt: Mapping[str, Any], dataset: Any) -> list[Pair]:
+def validation_pairs(opt: Mapping[str, Any], built: Any) -> list[Pair]:
     """Return crops from the first frames of a few clips of a test set, or none if it does not return pairs."""
-    spec, samples = spec_of(opt.get('network_g')), list_frames(dataset)
+    spec, samples, dataset = spec_of(opt.get('network_g')), list_frames(built), isolated(built)
     # The windows at the start of a clip are padded, and the rest of a video is slow to reach.
     indices = [index for index, (_, frame, count) in enumerate(samples) if frame in range(3, count - 2, 4)[:3]]
     if has_whole_clips(dataset) or not indices or not samples[0][0]:
@@ -102,7 +81,7 @@ def validation_pairs(opt: Mapping[str, Any], dataset: Any) -> list[Pair]:
     with muted(), random_states_kept():
         for place in sorted({*np.linspace(0, len(indices) - 1, _NUM_TEST_SAMPLES).astype(int).tolist()}):
             sample = read_short_sample(dataset, indices[place], _length_for(spec))
-            if (pair := _pair_in(sample, None)) is None:
+            if (pair := _pair_in(sample, None, is_centered=dataset is not built)) is None:
                 return []
             crops += _most_detailed(list(_crops_of(pair, spec)))[: -(-_NUM_PAIRS // min(len(indices), 3))]
     return _most_detailed(crops)
@@ -120,24 +99,25 @@ def _length_for(spec: NetworkSpec | None) -> int:
     return max(NUM_FRAMES, spec.min_frames, spec.num_frame or 1) | 1 if spec else NUM_FRAMES
 
 
-def _plain_dataset(opt: Mapping[str, Any], built: Any) -> Any:
-    if type(built).__name__ == 'PairedImageDataset':  # its constructor takes quadratic time
-        (dataset := isolated(built)).opt.update(_UNAUGMENTED)
-        return dataset
-    data = {**deepcopy(opt['datasets']['train']), **_UNAUGMENTED, 'scale': opt.get('scale', 1), 'phase': 'train'}
-    if data['type'] == 'ClipDataset':
-        data.update(_PLAIN_CLIPS)
-        with suppress(UserError):  # single images or short clips
-            return build_dataset({**data, 'num_frame': max(data['num_frame'], NUM_FRAMES)})
-    return build_dataset(data)
+def _without_augmentation(dataset: Any) -> Any:
+    dataset.opt = {**dataset.opt, **_UNAUGMENTED}
+    dataset.random_reverse = dataset.flip_sequence = False
+    if type(dataset) is ClipDataset:
+        dataset.options, dataset.gt_frames = replace(dataset.options, **_UNAUGMENTED, **_PLAIN_CLIPS), 'all'
+        if all(len(clip.frames) >= NUM_FRAMES for clip in dataset.clips.values()):
+            dataset.num_frame = max(dataset.num_frame, NUM_FRAMES)
+    return dataset
 
 
-def _pair_in(sample: Any, length: int | None) -> Pair | None:
-    """Return at most ``length`` frames around the middle of a sample, or None if it has another format."""
+def _pair_in(sample: Any, length: int | None, *, is_centered: bool) -> Pair | None:
+    """Return at most ``length`` frames around the middle of a sample, or None if it has another format.
+
+    Unless the dataset ``is_centered``, a single ground-truth frame may belong to any input frame.
+    """
     if not isinstance(sample, Mapping) or not all(_is_frames(sample.get(key)) for key in ('lq', 'gt')):
         return None
     lq, gt = (sample[key].reshape(-1, *sample[key].shape[-3:]) for key in ('lq', 'gt'))
-    if len(gt) not in (1, len(lq)):
+    if len(gt) != len(lq) and not (is_centered and len(gt) == 1):
         return None
     reach = min(length or len(lq), len(lq) - 1) // 2
     return Pair(lq[len(lq) // 2 - reach : len(lq) // 2 + reach + 1], to_gray_levels(gt[len(gt) // 2]))

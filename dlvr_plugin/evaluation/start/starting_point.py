@@ -24,6 +24,7 @@ from dlvr_plugin.evaluation.start.pairs import NUM_FRAMES, Pair, to_gray_levels,
 
 _BORDER = 4  # pixels that the PSNR skips
 _LEAST_CORRELATION = 0.5
+_LEAST_SHARED_EDGES = 0.25  # a fraction; about 0.06 of the gradients of unrelated frames agree by chance
 _TOLERATED_LOSS, _TOLERATED_GAN_LOSS = 1.0, 4.0  # in dB, against plain upscaling
 # Squared gray levels that do not count. Deblurring and GAN models also change frames that were nearly perfect.
 _SMALL_ERROR, _SMALL_CHANGE = 1, 25
@@ -79,7 +80,7 @@ def compare_pairs(opt: Mapping[str, Any], section: str, pairs: Sequence[Pair], n
     plain = [[_upscaled(frame, pair.truth.shape) for frame in pair.lq] for pair in pairs]
     inputs = f'datasets.{section}.dataroot_lq ({stored})'
     check = 'Make both versions start at the same frame. To list the affected clips, run dlvr data check FILE.yml.'
-    if stored and statistics.median(map(_correlation, pairs, plain)) < _LEAST_CORRELATION:
+    if stored and statistics.median(map(_similarity, pairs, plain)) < 1:
         return StartingPoint(None, [f'{inputs} does not show the same frames as the ground truth. {check}'])
     shift = _find_shift(pairs, plain) if stored else None
     # A degradation that shifts the frames can look like a delay. The model that expects it removes that shift.
@@ -107,7 +108,7 @@ def compare_pairs(opt: Mapping[str, Any], section: str, pairs: Sequence[Pair], n
 def _is_gan_run(opt: Mapping[str, Any]) -> bool:
     """Return True if the weights are probably adversarial. The checkpoint of a run has the run's name as a folder."""
     weights = Path(opt['path'].get('pretrain_network_g') or opt['network_g'].get('path') or '')
-    names = [weights.name, *weights.parts[-3:-2], str(opt.get('model_type'))]
+    names = [weights.name, *weights.parts[-3:-2], str(opt.get('model_type')), f'{opt.get("name")}.pth']
     is_named = any(is_gan_model(Path(name)) or 'Adversarial' in name for name in names)
     return is_named or opt['network_g']['type'] == 'RealBasicVSR'
 
@@ -169,10 +170,16 @@ def _psnr(pair: Pair, frames: Sequence[np.ndarray], floor: float) -> float:
     return float(10 * np.log10(255**2 / (np.square(error).mean() + floor)))
 
 
-def _correlation(pair: Pair, frames: Sequence[np.ndarray]) -> float:
-    """Return the best correlation of an input frame with the ground truth, after blurring both."""
+def _similarity(pair: Pair, frames: Sequence[np.ndarray]) -> float:
+    """Return at least 1 if an input frame shows the ground truth as a whole, or in the parts that no mask covers."""
     truth, *inputs = (cv2.GaussianBlur(each, (0, 0), 4) for each in (pair.truth, *frames))
-    return max(cv2.matchTemplate(each, truth, cv2.TM_CCOEFF_NORMED).item() for each in inputs)
+    correlation = max(cv2.matchTemplate(each, truth, cv2.TM_CCOEFF_NORMED).item() for each in inputs)
+    # As complex numbers, the gradients (H, W) have a product whose angle is the angle between them.
+    gradients = (np.gradient(cv2.GaussianBlur(each, (0, 0), 1)) for each in (pair.truth, frames[len(frames) // 2]))
+    first, second = (rows + 1j * columns for rows, columns in gradients)
+    products = (first * second.conj())[np.minimum(abs(first), abs(second)) > 0.5]
+    shared = np.count_nonzero(abs(np.angle(products)) < 0.2) / max(len(products), 1)
+    return max(correlation / _LEAST_CORRELATION, shared / _LEAST_SHARED_EDGES)
 
 
 def _find_other_frame(pairs: Sequence[Pair], restored: _Clips, plain: _Clips) -> int:

@@ -1,4 +1,4 @@
-"""Traces a failed training step back to the option that caused it."""
+"""Traces a failed step back to the option that caused it, without calling any network, loss or dataset again."""
 
 import math
 import re
@@ -13,13 +13,15 @@ from basicsr.models.base_model import BaseModel
 from torch import nn
 
 from dlvr_plugin.core.errors import InvalidValueError, UserError, with_causes
+from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.system import is_out_of_memory
-from dlvr_plugin.evaluation.start.network_fit import describe_output, explain_by_spec, explain_by_trial
+from dlvr_plugin.evaluation.start.network_fit import describe_output, explain_by_spec, explain_failure
 from dlvr_plugin.losses.target_windows import is_window_of
 from dlvr_plugin.method._runtime.scalar_loss import ScalarLoss
 from dlvr_plugin.options.problems import value_at
 from dlvr_plugin.weights.held_losses import LOSS_OPTIONS
 
+_ABOUT_SHAPES = re.compile(r'shape|size|channel|dimension|num_frame', re.IGNORECASE)
 _NOT_SCALAR = 'train.{0} must return a scalar. Set train.{0}.reduction to mean, or choose another type.'
 _USE_CENTER_FRAMES = (
     'Use a dataset that returns only the center frame, such as REDSDataset, or ClipDataset with gt_frames: middle.'
@@ -40,33 +42,43 @@ def explaining_step_errors(model: BaseModel) -> Iterator[dict[str, Any]]:
     ]
     try:
         yield results
-    except UserError as error:
-        if isinstance(error, InvalidValueError) and (problem := _explain_misfit(model, error)):
-            raise InvalidValueError(problem) from error
-        if 'shape' in str(error) and (problem := explain_shapes(model)):  # a loss has rejected its inputs
-            raise InvalidValueError(f'{error} {problem}') from error
-        raise
     except Exception as error:
-        text = str(error)
-        problem = _explain_results(results, text) or _explain_misfit(model, error) or _explain_windows(model, error)
-        if problem := problem or _explain_error(model, text):
+        if problem := _explain_step(model, results, error):
             raise InvalidValueError(problem) from error
         raise
     else:
         # With a batch of two, BasicSR unpacks per-sample values as the perceptual loss and the style loss.
         value, logged = results.get('perceptual_opt'), vars(model).get('log_dict') or {}
         is_unreduced = getattr(vars(model).get('cri_perceptual'), 'reduction', None) == 'none'
-        if is_unreduced and torch.is_tensor(value) and {'l_style', 'l_g_style'}.intersection(logged):
+        if (
+            is_unreduced
+            and torch.is_tensor(value)
+            and {'l_style', 'l_g_style'}.intersection(logged)
+            and is_known_code(model)
+        ):
             raise InvalidValueError(_NOT_SCALAR.format('perceptual_opt'))
     finally:
         for handle in handles:
             handle.remove()
 
 
+def _explain_step(model: BaseModel, results: Mapping[str, Any], error: Exception) -> str | None:
+    text = str(error)
+    with suppress(Exception):  # a failed explanation must not hide the error
+        if not isinstance(error, UserError):
+            problem = _explain_results(results, text) or explain_misfit(model, error) or _explain_windows(model, error)
+            return problem or _explain_error(model, text) or describe_failed_network(model, error)
+        if isinstance(error, InvalidValueError) and (problem := explain_misfit(model, error)):
+            return problem
+        if 'shape' in text and (problem := explain_shapes(model)):  # a loss has rejected its inputs
+            return f'{error} {problem}'
+    return None
+
+
 def may_be_misfit(model: Any, error: Exception) -> bool:
     """Return True if an error comes from the generator, or mentions the shape of a tensor."""
-    is_about_shapes = re.search(r'shape|size|channel|dimension|num_frame', str(error), re.IGNORECASE)
-    return not is_out_of_memory(error) and (_failed_part(model, error).startswith('net_g') or bool(is_about_shapes))
+    is_suspect = _failed_part(model, error).startswith('net_g') or _ABOUT_SHAPES.search(str(error))
+    return bool(is_suspect) and not is_out_of_memory(error)
 
 
 def _failed_part(model: Any, error: BaseException) -> str:
@@ -76,20 +88,35 @@ def _failed_part(model: Any, error: BaseException) -> str:
     return next(filter(None, (parts.get(id(frame.f_locals.get('self'))) for frame in frames)), '')
 
 
-def _explain_misfit(model: Any, error: Exception) -> str | None:
-    """Return how the generator differs from the batch in frames, channels or size, or None if that is unknown."""
-    net, lq, output, gt = (vars(model).get(name) for name in ('net_g', 'lq', 'output', 'gt'))
-    if not (isinstance(net, nn.Module) and _are_frames(lq) and may_be_misfit(model, error)):
+def explain_misfit(model: Any, error: Exception, section: str = 'train', *, has_output: bool = True) -> str | None:
+    """Return how the generator differs from its last batch in frames, channels or size, or None if that is unknown."""
+    lq, output, gt = (vars(model).get(name) for name in ('lq', 'output', 'gt'))
+    if not (_are_frames(lq) and may_be_misfit(model, error)):
         return None
-    with suppress(Exception):  # a failed explanation must not hide the error
-        if problem := explain_by_spec(model.opt, 'train', lq.shape):
-            return problem
-        if _failed_part(model, error) == 'net_g':
-            is_explained = isinstance(error, UserError)  # as by a model with a loss network
-            return None if is_explained else explain_by_trial(model.opt, 'train', model.get_bare_model(net), lq, None)
-        if _are_frames(output) and _are_frames(gt):
-            return describe_output(model.opt, 'train', lq.shape, output.shape, gt.shape)
+    if problem := explain_by_spec(model.opt, section, lq.shape):
+        return problem
+    if _failed_part(model, error).startswith('net_g'):
+        is_explained = isinstance(error, UserError)  # as by a model with a loss network
+        return None if is_explained else explain_failure(model.opt, section, lq.shape, str(error))
+    if has_output and _are_frames(output) and _are_frames(gt):
+        return describe_output(model.opt, section, lq.shape, output.shape, gt.shape)
     return None
+
+
+def describe_failed_network(model: Any, error: Exception, section: str = 'train') -> str | None:
+    """Return the options to check if the generator or the discriminator has rejected a shape, or None."""
+    part = _failed_part(model, error)[:5]  # without _ema
+    given = vars(model).get({'net_g': 'lq', 'net_d': 'gt'}.get(part, ''))
+    is_shape_error = isinstance(error, (AssertionError, RuntimeError, ValueError)) and _ABOUT_SHAPES.search(str(error))
+    if not (_are_frames(given) and is_shape_error) or isinstance(error, UserError) or is_out_of_memory(error):
+        return None
+    key = f'network_{part[-1]}'
+    sizes = 'datasets.train.gt_size' if section == 'train' else 'the frame size'
+    sizes += f', datasets.{section}.num_frame' * (given.dim() == 5)
+    return (
+        f'{key} ({model.opt[key].get("type")}) failed on a batch of shape {tuple(given.shape)} from '
+        f'datasets.{section}. Check that {sizes} and the channels fit the options of {key}. The error was: {error}'
+    )
 
 
 def _are_frames(value: Any) -> TypeGuard[torch.Tensor]:
@@ -217,7 +244,8 @@ def report_broadcasts(
 
 
 def _losses_of(model: BaseModel) -> dict[str, nn.Module]:
-    return {name: loss for key, name in LOSS_OPTIONS.items() if isinstance(loss := vars(model).get(key), nn.Module)}
+    found = {name: loss for key, name in LOSS_OPTIONS.items() if isinstance(loss := vars(model).get(key), nn.Module)}
+    return {name: loss for name, loss in found.items() if not isinstance(loss, torch.jit.ScriptModule)}  # no hooks
 
 
 def _accepts_windows(loss: nn.Module) -> bool:
@@ -241,7 +269,7 @@ def _describe_broadcast(name: str, loss: nn.Module, output: torch.Tensor, gt: to
         )
     other = ' To keep the window for the relation loss, use HuberLoss, which selects the center frame.'
     other *= name == 'pixel_opt'
-    if not type(loss).__module__.startswith(('basicsr.', 'dlvr_plugin.')):
+    if not is_known_code(type(loss)):
         other += ' If this loss selects the center frame itself, set accepts_windows = True in its class.'
     if output.dim() == 5:
         other += ' With other losses, also remove the time axis from the output of network_g.'

@@ -114,7 +114,7 @@ def test_missing_wandb_is_named_before_the_run(real_data, tmp_path, monkeypatch,
     monkeypatch.setattr('dlvr_plugin.training.progress.find_spec', lambda name: None)
     monkeypatch.delitem(sys.modules, 'wandb', raising=False)
     opt = included_file('mixed', real_data, {'logger.use_tb_logger': True, 'logger.wandb.project': 'mine'})
-    assert dlvr(f'options check {write_options(opt, tmp_path / "run.yml")}') == 1
+    assert dlvr(f'options check {write_options(opt, tmp_path / "run.yml")}') == 0
     assert 'pip install wandb' in capsys.readouterr().out
 
 

@@ -51,7 +51,7 @@ MISTAKES = {
     'groups that do not divide': ('stock', SCRATCH | {'network_g.deformable_groups': 5}, STOPS, ['deformable_groups']),
     'center outside the window': ('test', {'network_g.center_frame_idx': 5}, STOPS, ['center_frame_idx', '~']),
     'undeclared length': ('mixed', SCRATCH | NO_VAL | undeclared(frames=3), STOPS, ['train.num_frame', 'be 3']),
-    'undeclared stride': ('mixed', SCRATCH | NO_VAL | undeclared(stride=8), STOPS, ['gt_size', 'multiple of 32']),
+    'undeclared stride': ('mixed', SCRATCH | NO_VAL | undeclared(stride=8), STOPS, ['gt_size', '(1, 5, 3, 12, 12)']),
     # The output does not fit the ground truth.
     'hr_in for small input': ('test', SCRATCH | HR_IN, STOPS, ['24x24', '96x96', 'scale']),
     'ground truth as input': (
@@ -60,11 +60,17 @@ MISTAKES = {
         STOPS,
         ['dataroot_lq', 'which is 1'],
     ),
-    'gray output, our loss': ('mixed', SCRATCH | NO_VAL | undeclared(channels=1), STOPS, ['1 channel', 'has 3']),
+    'gray output, our loss': ('mixed', SCRATCH | NO_VAL | undeclared(channels=1), WARNS, ['channels', 'num_out_ch']),
     'gray output, L1': ('stock', SCRATCH | NO_VAL | undeclared(channels=1), WARNS, ['L1Loss', 'broadcast', 'channels']),
-    'gray output in a test': ('test', undeclared_test(channels=1), STOPS, ['1 channel', 'has 3']),
+    'gray output in a test': ('test', undeclared_test(channels=1), STOPS, ['different channels']),
     'time axis, L1': ('mixed', SCRATCH | NO_VAL | L1 | undeclared(keeps_time=True), WARNS, ['L1Loss', 'time axis']),
     'windows for a discriminator': ('mixed', GAN | NO_VAL, STOPS, ['network_d', 'gt_frames: middle']),
+    'crops of another size for a discriminator': (
+        'stock',
+        GAN | NO_VAL | {'network_d': {'type': 'VGGStyleDiscriminator', 'num_in_ch': 3, 'num_feat': 4}},
+        STOPS,
+        ['network_d', 'datasets.train.gt_size', 'input_size'],
+    ),
     'image loss after the phase of T': (
         'paper',
         RECURRENT
@@ -80,13 +86,17 @@ MISTAKES = {
     'few tensors in a test': ('test', LOOSE | {'network_g.num_feat': 16}, WARNS, ['of the 156', 'random']),
     'one block is missing': ('test', LOOSE | {'network_g.num_reconstruct_block': 17}, WARNS, ['156 of the 160']),
     'surplus blocks': ('test', LOOSE | {'network_g.num_reconstruct_block': 10}, WARNS, ['12 layers', 'reconstruction']),
+    'no tensors, channels last': (
+        'mixed',
+        LOOSE | {'path.pretrain_network_g': 'ovd-s-pixel', 'train.channels_last': True},
+        STOPS,
+        ['0 of the 156'],
+    ),
     'no tensors': ('test', LOOSE | {'path.pretrain_network_g': 'ovd-s-pixel'}, STOPS, ['0 of the 156', 'network_g']),
     'no checkpoint': ('stock test', SCRATCH, WARNS, ['pretrain_network_g', 'random weights']),
     # The run works, but compares the wrong frames.
     'seven frames, center 2': ('paper', SEVEN_FRAMES | {'network_g.center_frame_idx': 2}, WARNS, ['center_frame_idx']),
     'test with center 4': ('test', {'network_g.center_frame_idx': 4}, WARNS, ['center_frame_idx is 4', '~']),
-    'undeclared center': ('test', undeclared_test(shown=3), WARNS, ['wrong frame', '1 frame(s) after']),
-    'undeclared value range': ('test', undeclared_test(gain=2), WARNS, ['worse than bicubic', 'value range']),
     'damaged weights': ('mixed', {'path.pretrain_network_g': 'datasets/bright.pth'}, WARNS, ['worse than bicubic']),
     'another degradation': ('test', {'datasets.test.dataroot_lq': 'datasets/REDS4/BDx4'}, WARNS, ['too far', 'BD']),
     'delayed input': ('test', {'datasets.test.dataroot_lq': 'datasets/REDS4/late_x4'}, WARNS, ['1 frame early']),

@@ -10,7 +10,8 @@ import skimage.data
 import torch
 from basicsr.archs import build_network
 
-from dlvr_plugin.evaluation.start.starting_point import check_starting_point
+from dlvr_plugin.evaluation.start.pairs import Pair
+from dlvr_plugin.evaluation.start.starting_point import check_starting_point, compare_pairs
 from dlvr_plugin.options.loss_checks import find_drowned_losses
 from tests.command_line import dlvr
 from tests.helpers import read_options
@@ -67,6 +68,56 @@ def test_gan_model_may_lose_more_than_other_models(name, error, warns):
     opt = {'scale': 4, 'network_g': {'type': 'MSRResNet'}, 'path': {'pretrain_network_g': f'{name}.pth'}}
     start = check_starting_point({**opt, 'datasets': {'train': {**data, 'num_frame': 1, 'gt_size': 128}}}, net)
     assert ['worse than bicubic' in each for each in start.warnings] == [True] * warns
+
+
+def gray_pair(lq, truth):
+    return Pair(torch.from_numpy(lq).float().div(255)[None, None], truth.astype(np.float32))
+
+
+def compare(pairs, net=None, **options):
+    opt = {'scale': 1, 'network_g': {'type': 'Own'}, 'path': {}, 'datasets': {'train': {'dataroot_lq': 'lq'}}}
+    return compare_pairs(opt | options, 'train', pairs, net)
+
+
+CROPS = [PHOTO[top : top + 96, left : left + 96, 1] for top, left in ((0, 0), (0, 96), (96, 0), (96, 96), (48, 48))]
+
+
+@pytest.mark.parametrize(('num_wrong', 'warns'), [(0, False), (2, False), (3, True), (4, True)])
+def test_most_pairs_decide_whether_the_frames_match(num_wrong, warns):
+    pairs = [gray_pair(CROPS[index - 2 * (index < num_wrong)], truth) for index, truth in enumerate(CROPS)]
+    assert ['same frames' in each for each in compare(pairs).warnings] == [True] * warns
+
+
+@pytest.mark.parametrize('errors', [(0, 10, 20, 30, 40), (0, 0, 0, 5, 40)])
+def test_gain_is_the_median_over_the_pairs(errors):
+    class Brightens(torch.nn.Module):
+        def forward(self, frame):
+            return frame + remaining.pop() / 255
+
+    remaining = list(errors)
+    gain = compare([gray_pair(each // 2, each // 2) for each in CROPS], Brightens()).gain
+    assert gain == pytest.approx(10 * np.log10(25 / (25 + errors[2] ** 2)), abs=0.01)
+
+
+@pytest.mark.parametrize('fill', [0, 255, 'noise'])
+@pytest.mark.parametrize('num_strokes', [4, 10])
+def test_masked_inputs_show_the_same_frames(fill, num_strokes):
+    rng, pairs = np.random.default_rng(0), []
+    for crop in CROPS:
+        truth, mask = crop // 4 + 96, np.zeros_like(crop)  # the masks have more contrast than the picture
+        for _ in range(num_strokes):
+            cv2.line(mask, *(rng.integers(0, 96, 2).tolist() for _ in 'ab'), 1, 10)
+        pairs.append(
+            gray_pair(np.where(mask, rng.integers(0, 99, mask.shape) if fill == 'noise' else fill, truth), truth)
+        )
+    assert not compare(pairs).warnings
+
+
+@pytest.mark.parametrize(('name', 'warns'), [('plain', True), ('x4.0_ESRGAN_test', False)])
+def test_run_name_can_indicate_a_gan(name, warns):
+    net = torch.nn.BatchNorm2d(1)
+    torch.nn.init.constant_(net.bias, 4 / 255)  # 10 log10(25 / (25 + 16)) = -2.1 dB
+    assert bool(compare([gray_pair(each // 2, each // 2) for each in CROPS], net, name=name).warnings) == warns
 
 
 @pytest.mark.parametrize('scale', [1, 2])

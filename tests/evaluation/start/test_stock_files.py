@@ -17,6 +17,9 @@ IMAGE_NET = SCRATCH | {'model_type': 'SRModel', 'network_g': {'type': 'MSRResNet
 IMAGE_RUN = IMAGE_NET | {'datasets.train': IMAGES | CROPS, 'datasets.val': IMAGES}
 CLIPS = {'datasets.test.type': 'VideoRecurrentTestDataset', 'datasets.test.cache_data': True}
 RECURRENT = {'model_type': 'VideoRecurrentModel'}
+UNCACHED = SCRATCH | RECURRENT | {'network_g': {'type': 'BasicVSR', 'num_feat': 4, 'num_block': 1}}
+UNCACHED |= {'datasets.val.type': 'VideoRecurrentTestDataset', 'datasets.val.cache_data': False}
+UNCACHED |= {'train.total_iter': 0}
 CUSTOM_CLASSES = """
 import numpy as np
 import torch
@@ -110,6 +113,35 @@ def test_training_warns_of_a_validation_that_will_fail(pipeline, real_data, prob
     with pytest.raises(UserError, match='whole clips'):
         pipeline(included_file('stock', real_data, changes))
     assert 'The first validation will fail' in problems[0]
+
+
+@pytest.mark.parametrize(
+    ('changes', 'words'),
+    [
+        (IMAGE_RUN | {'val.metrics.psnr': {'type': 'calculate_psnr'}}, 'val.metrics.psnr.crop_border'),
+        (IMAGE_RUN | {'val.metrics.psnr.type': 'psnr'}, 'val.metrics.psnr.type'),
+        (IMAGE_RUN | {'val.metrics.psnr.input_order': 'RGB'}, 'input_order'),
+        ({'datasets.val.padding': 'reflect'}, 'datasets.val.padding'),
+        (
+            {'datasets.val.dataroot_gt': 'datasets/REDS4/odd', 'datasets.val.dataroot_lq': 'datasets/REDS4/odd_x4'},
+            '22x',
+        ),
+        (UNCACHED, 'datasets.val.cache_data'),
+    ],
+    ids=lambda value: value if isinstance(value, str) else '',
+)
+def test_validation_mistake_is_named_at_the_start_and_at_the_failure(pipeline, real_data, problems, changes, words):
+    with pytest.raises(UserError, match=words):
+        pipeline(included_file('stock', real_data, {'train.total_iter': 1, **changes}))
+    assert (words in problems[0], 'The first validation will fail' in problems[0]) == (True, True)
+
+
+@pytest.mark.parametrize('kind', ['PairedImageDataset', 'RealESRGANPairedDataset'])
+def test_unrelated_training_pairs_are_reported(pipeline, real_data, problems, kind):
+    data = {'dataroot_gt': 'datasets/REDS4/GT/000', 'dataroot_lq': 'datasets/REDS4/other_x4/000', 'gt_size': 96}
+    changes = {'datasets.train': IMAGES | CROPS | data | {'type': kind}}
+    pipeline(included_file('stock', real_data, IMAGE_NET | NO_VAL | changes))
+    assert ['same frames' in each for each in problems] == [True]
 
 
 def test_model_that_pads_its_input_gets_no_warning(pipeline, real_data, problems):
