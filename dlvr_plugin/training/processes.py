@@ -1,5 +1,8 @@
 """Collective operations for distributed training. All processes must call these functions together."""
 
+import logging
+import os
+from pathlib import Path
 from typing import Any
 
 import torch
@@ -33,7 +36,11 @@ def check_same_start(start_iter: int, folder: str) -> None:
 
     DDP broadcasts the weights from rank 0, but not the iteration counter or the optimizer state, so the replicas would
     go out of sync.
+
+    Raises:
+        InvalidValueError: The processes belong to different jobs.
     """
+    _check_same_run(Path(folder).name)
     starts = gather(start_iter)
     if len(set(starts)) > 1:
         found = ', '.join(f'rank {starts.index(start)} from iteration {start}' for start in dict.fromkeys(starts))
@@ -41,6 +48,25 @@ def check_same_start(start_iter: int, folder: str) -> None:
             f'All processes must resume from the same iteration, but their checkpoints differ: {found}. Put {folder} '
             'on a shared file system, or copy it from the rank 0 node to the other nodes.'
         )
+
+
+def _check_same_run(name: str) -> None:
+    """Detect processes of another job, which torchrun accepts if both jobs use the same address and port.
+
+    One run may span several Slurm jobs, or have a different name on each node, so either alone is only a warning.
+    """
+    runs = gather((name, os.environ.get('SLURM_JOB_ID')))
+    if len(set(runs)) == 1:
+        return
+    found = ', '.join(
+        f'rank {runs.index((name, job))} trains {name}' + (f' in job {job}' if job else '')
+        for name, job in dict.fromkeys(runs)
+    )
+    advice = 'Give each job its own MASTER_PORT.'
+    if len({name for name, _ in runs}) > 1 and len({job for _, job in runs if job}) > 1:
+        raise InvalidValueError(f'Processes of different jobs have connected to each other: {found}. {advice}')
+    if dist.get_rank() == 0:  # the first call of get_root_logger must be left to the script
+        logging.getLogger('basicsr').warning(f'The processes may belong to different jobs: {found}. {advice}')
 
 
 def check_unused_parameters(model: Any, start_iter: int, total_iter: int) -> None:

@@ -1,7 +1,6 @@
 """Patches that let BasicSR's launchers run without a GPU, and several Slurm jobs share a node."""
 
 import os
-import subprocess
 from typing import Any
 
 import torch
@@ -12,8 +11,7 @@ from dlvr_plugin.basicsr_integration.patch import Patch
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.run_devices import gpus_of_run
 from dlvr_plugin.core.system import unused_gpu_problem
-
-_PORTS = range(15000, 29000)  # below PyTorch's default and the ports that Linux assigns by itself
+from dlvr_plugin.training import slurm
 
 
 def init_dist_pytorch(backend: str = 'nccl', **kwargs: Any) -> None:
@@ -54,38 +52,21 @@ def init_dist_slurm(backend: str = 'nccl', port: int | None = None) -> None:
         port: The port of the first process. The default is ``MASTER_PORT``, or else derived from the job number.
 
     Raises:
-        InvalidValueError: The process was not started by srun, or the port is in use.
+        InvalidValueError: The process was not started by srun, the port is in use, or the tasks cannot connect.
     """
+    slurm.check_launch()
     env = os.environ
-    if missing := [name for name in ('SLURM_PROCID', 'SLURM_NTASKS', 'SLURM_NODELIST') if name not in env]:
-        raise InvalidValueError(
-            f'--launcher slurm requires srun, but these environment variables are not set: {", ".join(missing)}. '
-            'Start the command with srun, as scripts/slurm_train.sh does, or remove --launcher.'
-        )
-    number = int(env.get('SLURM_JOB_ID', 0)) + 1009 * int(env.get('SLURM_STEP_ID', 0))
     env.update(
-        MASTER_ADDR=_first_host(env.get('SLURM_STEP_NODELIST') or env['SLURM_NODELIST']),
-        MASTER_PORT=str(port or env.get('MASTER_PORT') or _PORTS[number % len(_PORTS)]),
+        MASTER_ADDR=slurm.first_address(),
+        MASTER_PORT=str(port or env.get('MASTER_PORT') or slurm.port_of_step()),
         WORLD_SIZE=env['SLURM_NTASKS'],
         RANK=env['SLURM_PROCID'],
         # With --gpus-per-task, each task sees only its own GPU.
         LOCAL_RANK=str(int(env.get('SLURM_LOCALID', env['SLURM_PROCID'])) % max(gpus_of_run(), 1)),
     )
-    try:
-        init_dist_pytorch(backend)
-    except RuntimeError as error:
-        if 'address already in use' not in str(error).lower():
-            raise
-        raise InvalidValueError(
-            f'Port {env["MASTER_PORT"]} is in use on {env["MASTER_ADDR"]}. Set dist_params.port to a free port, or '
-            'remove that option and the variable MASTER_PORT, so that each job gets its own port.'
-        ) from error
-
-
-def _first_host(node_list: str) -> str:
-    if '[' not in node_list:
-        return node_list.partition(',')[0]
-    return subprocess.check_output(['scontrol', 'show', 'hostname', node_list], text=True).split()[0]
+    rank, world_size = int(env['RANK']), int(env['WORLD_SIZE'])
+    store = slurm.join_step(env['MASTER_ADDR'], int(env['MASTER_PORT']), rank, world_size)
+    init_dist_pytorch(backend, store=store, rank=rank, world_size=world_size)
 
 
 _PYTORCH = 'the pytorch launcher divides by the GPU count (zero on a CPU) and uses RANK instead of LOCAL_RANK'

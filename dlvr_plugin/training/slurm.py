@@ -1,0 +1,174 @@
+"""Connects the tasks of one Slurm job step.
+
+PyTorch's own rendezvous accepts any process that knows the address and the port, even one from another job.
+"""
+
+import errno
+import logging
+import os
+import re
+import socket
+import subprocess
+import time
+from contextlib import suppress
+from datetime import timedelta
+
+import torch.distributed as dist
+
+from dlvr_plugin.core.errors import InvalidValueError
+
+_PORTS = range(15000, 29000)  # below PyTorch's default and the ports that Linux assigns by itself
+_FIRST_SPECIAL_STEP = 0xFFFFFFF0  # from here on, step numbers stand for a shell, such as the one that salloc starts
+_LATE_SECONDS = 1800.0  # PyTorch's limit; a task can be minutes late on a node with a cold file cache
+_WRONG_SECONDS = 10.0  # the wait while there is a sign that the launch is wrong
+_POLL_SECONDS = 0.2
+_STEP_KEY = 'dlvr_step'
+_USE_SRUN = 'Start the command with srun, as scripts/slurm_train.sh does, or remove --launcher.'
+
+
+def check_launch() -> None:
+    """Raise InvalidValueError if this process is certainly not a task of srun."""
+    if missing := [name for name in ('SLURM_PROCID', 'SLURM_NTASKS', 'SLURM_NODELIST') if name not in os.environ]:
+        raise InvalidValueError(
+            f'--launcher slurm requires srun, but these environment variables are not set: {", ".join(missing)}. '
+            f'{_USE_SRUN}'
+        )
+    if 'TORCHELASTIC_RUN_ID' in os.environ and (count := os.environ.get('LOCAL_WORLD_SIZE', '1')) != '1':
+        raise InvalidValueError(
+            f'--launcher slurm requires one srun task per process, but torchrun has started {count} processes in this '
+            'task. Use --launcher pytorch.'
+        )
+
+
+def port_of_step() -> int:
+    """Return a port that differs between jobs, and between the steps of one job."""
+    number = int(os.environ.get('SLURM_JOB_ID', 0)) + 1009 * int(os.environ.get('SLURM_STEP_ID', 0))
+    return _PORTS[number % len(_PORTS)]
+
+
+def first_address() -> str:
+    """Return the host name or the address of the first task's node. Slurm's name for a node need not be a host name.
+
+    Raises:
+        InvalidValueError: None of the node's names can be resolved.
+    """
+    nodes = os.environ.get('SLURM_STEP_NODELIST') or os.environ['SLURM_NODELIST']
+    node = nodes.partition(',')[0]
+    if '[' in node:
+        node = next(iter(_show('hostname', nodes).split()), node)
+    if _resolves(node):
+        return node
+    others: list[str] = re.findall(r'\bNode(?:Addr|HostName)=(\S+)', _show('node', node))
+    if address := next(filter(_resolves, others), None):
+        return address
+    raise InvalidValueError(
+        f'Cannot resolve the address of {node}, the first node of this job. "scontrol show node {node}" must print a '
+        f'NodeAddr or NodeHostName that this node can resolve, but it printed {", ".join(others) or "neither"}. Ask '
+        'the administrator of the cluster to correct it, or use other nodes.'
+    )
+
+
+def join_step(address: str, port: int, rank: int, world_size: int) -> dist.Store:
+    """Return a store for ``init_process_group`` that only the tasks of this job step share. Rank 0 serves it.
+
+    Raises:
+        InvalidValueError: The port is in use, the first node is unreachable, or a task does not start.
+    """
+    names = ('SLURM_CLUSTER_NAME', 'SLURM_JOB_ID', 'SLURM_STEP_ID', 'SLURM_RESTART_COUNT')
+    step = '/'.join(os.environ.get(name, '') for name in names)
+    connection = _connect(address, port, step) if rank else _serve(address, port, step)
+    connection.set_timeout(timedelta(seconds=_LATE_SECONDS))
+    # The prefix also keeps out the processes of other programs, which do not check whose store they have reached.
+    store = dist.PrefixStore(step, connection)
+    store.set(f'task {rank}', '')
+    if rank == 0:
+        _wait_for_tasks(store, world_size)
+    return store
+
+
+def _serve(address: str, port: int, step: str) -> dist.Store:
+    use_libuv = os.environ.get('USE_LIBUV', '1') == '1'
+    try:
+        store = dist.TCPStore(
+            address, port, is_master=True, wait_for_workers=False, multi_tenant=True, use_libuv=use_libuv
+        )
+    except RuntimeError as error:
+        if 'address already in use' not in str(error).lower():
+            raise
+        raise _port_in_use(address, port) from error
+    store.set(_STEP_KEY, step)
+    return store
+
+
+def _connect(address: str, port: int, step: str) -> dist.Store:
+    _wait_for_port(address, port)
+    try:
+        # With wait_for_workers, the store of another job would count this process as one of its own.
+        store = dist.TCPStore(address, port, timeout=timedelta(seconds=_WRONG_SECONDS), wait_for_workers=False)
+        found = store.get(_STEP_KEY)
+    except RuntimeError as error:
+        raise _port_in_use(address, port) from error
+    if found != step.encode():
+        raise _port_in_use(address, port)
+    return store
+
+
+def _wait_for_port(address: str, port: int) -> None:
+    """Wait long while the node refuses the connection, because its task may be late, but not while it is silent."""
+    start = answered = time.monotonic()
+    while True:
+        try:
+            socket.create_connection((address, port), timeout=_WRONG_SECONDS).close()
+            return
+        except OSError as error:
+            if error.errno == errno.ECONNREFUSED:
+                answered = time.monotonic()
+            elif time.monotonic() - answered > 2 * _WRONG_SECONDS:  # one lost connection proves nothing
+                raise InvalidValueError(
+                    f'Cannot reach port {port} on {address}, the first node of this job ({error}). Set '
+                    'dist_params.port to a port that is open between the nodes.'
+                ) from error
+        if time.monotonic() - start > _LATE_SECONDS:
+            raise InvalidValueError(f'Task 0 has not opened port {port} on {address}. Check its output for an error.')
+        time.sleep(_POLL_SECONDS)
+
+
+def _wait_for_tasks(store: dist.Store, world_size: int) -> None:
+    start, is_reported = time.monotonic(), False
+    missing = list(range(world_size))
+    while missing := [rank for rank in missing if not store.check([f'task {rank}'])]:
+        waited = time.monotonic() - start
+        if waited > _WRONG_SECONDS:
+            tasks = f'{len(missing)} of {world_size} tasks, such as task {missing[0]}, have not started'
+            # sbatch sets the same variables as srun, except for the step. Only the wait shows that a job script has
+            # not started the other processes in its own way.
+            if int(os.environ.get('SLURM_STEP_ID', _FIRST_SPECIAL_STEP)) >= _FIRST_SPECIAL_STEP:
+                raise InvalidValueError(
+                    f'--launcher slurm requires srun, but this process is not in a job step, and {tasks}. {_USE_SRUN}'
+                )
+            if waited > _LATE_SECONDS:
+                raise InvalidValueError(f'After {waited:.0f} seconds, {tasks}. Check their output for an error.')
+            if not is_reported:  # the first call of get_root_logger must be left to the script
+                logging.getLogger('basicsr').warning(f'dlvr_plugin: waiting, because {tasks}.')
+            is_reported = True
+        time.sleep(_POLL_SECONDS)
+
+
+def _port_in_use(address: str, port: int) -> InvalidValueError:
+    return InvalidValueError(
+        f'Port {port} is in use on {address} by another job or program. Set dist_params.port to a free port, or remove '
+        'that option and the variable MASTER_PORT, so that each job gets its own port.'
+    )
+
+
+def _resolves(name: str) -> bool:
+    with suppress(OSError, UnicodeError):
+        return bool(socket.getaddrinfo(name, None))
+    return False
+
+
+def _show(*what: str) -> str:
+    """Return the output of ``scontrol show``, or '' if it fails. Containers often lack the command."""
+    with suppress(OSError, subprocess.SubprocessError):
+        return subprocess.check_output(['scontrol', 'show', *what], text=True)
+    return ''
