@@ -4,8 +4,11 @@ The order and augmentation do not depend on the number of workers or processes, 
 iteration from which the run was resumed.
 """
 
+import multiprocessing
+import signal
+import sys
 from collections.abc import Callable, Generator, Iterator, Mapping
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -20,7 +23,7 @@ from torch.utils.data import DataLoader, Dataset, Sampler
 from dlvr_plugin.core.errors import InvalidValueError, UserError, message_of
 from dlvr_plugin.core.machine_errors import explain_machine_error
 from dlvr_plugin.core.random_state import cpu_states_kept, mix_seeds, seed_cpu, seed_everything, shared_draws
-from dlvr_plugin.core.workers import describe_dead_worker, ignore_stop_signals
+from dlvr_plugin.core.workers import STOP_SIGNALS, describe_dead_worker, ignore_stop_signals, protect_resource_tracker
 from dlvr_plugin.data.clip_frames import disable_clip_caches
 from dlvr_plugin.data.dataset_checks import build_checked_dataset
 from dlvr_plugin.data.sample_errors import read_sample
@@ -234,6 +237,29 @@ def protect_workers(loader: DataLoader) -> DataLoader:
     return loader
 
 
+@contextmanager
+def starting_workers(loader: Any) -> Iterator[None]:
+    """Protect the workers that start in this context until ``protect_workers`` takes effect, which can take seconds.
+
+    They inherit blocked stop signals. This process receives its own signals at the end of the context, at the latest.
+    """
+    is_protected = getattr(getattr(loader, 'worker_init_fn', None), 'func', None) is _start_worker
+    # A fork server would pass the blocked signals on to all its later processes.
+    if sys.platform != 'linux' or not (is_protected and loader.num_workers) or _start_method(loader) == 'forkserver':
+        yield
+        return
+    protect_resource_tracker()  # starting it later would unblock SIGINT and SIGTERM
+    blocked = signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
+    try:
+        yield
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, blocked)
+
+
+def _start_method(loader: DataLoader) -> str | None:
+    return (loader.multiprocessing_context or multiprocessing).get_start_method()
+
+
 def without_racing_thread(options: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return the training dataset options, disabling CPU prefetching if the loader has no worker processes.
 
@@ -249,7 +275,8 @@ def prefetch(
 ) -> tuple[dict[str, Any] | None, Generator[dict[str, Any], None, None]]:
     """Start the prefetcher selected by ``prefetch_mode``. Return the first batch and a generator over all batches."""
     on_gpu = opt['datasets']['train'].get('prefetch_mode') == 'cuda'
-    prefetcher = CUDAPrefetcher(loader, opt) if on_gpu else CPUPrefetcher(loader)
+    with starting_workers(loader):
+        prefetcher = CUDAPrefetcher(loader, opt) if on_gpu else CPUPrefetcher(loader)
     first = prefetcher.next()
     return first, _batches(prefetcher, first)
 

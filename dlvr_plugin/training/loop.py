@@ -6,10 +6,11 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+import torch
 from basicsr.utils import get_root_logger, get_time_str
 from torch.utils.tensorboard import SummaryWriter
 
-from dlvr_plugin.core.errors import DivergenceError
+from dlvr_plugin.core.errors import DivergenceError, StopRequested
 from dlvr_plugin.core.filesystem.run_folder import RunFolder
 from dlvr_plugin.core.log import log_start, set_up_log
 from dlvr_plugin.core.run_devices import describe_devices
@@ -43,7 +44,7 @@ def train(opt: dict[str, Any], opt_file: str, given: GivenOptions) -> None:
         log_start(opt)
         capabilities_of(opt).log()
         with StopRequest() as stop_request:
-            training = prepare(opt, given)
+            training = _prepare(opt, given, stop_request)
             done = training.position.current_iter
             if uses_tb and (opt['logger'].get('wandb') or {}).get('project'):
                 init_wandb_logger(opt)  # must precede the TensorBoard writer, which wandb syncs from
@@ -65,6 +66,17 @@ def train(opt: dict[str, Any], opt_file: str, given: GivenOptions) -> None:
             finally:
                 if tb_logger is not None:
                     tb_logger.close()
+
+
+def _prepare(opt: dict[str, Any], given: GivenOptions, stop_request: StopRequest) -> Training:
+    """Build the run. On some systems, a stop signal kills the workers that are still starting, which is no failure."""
+    try:
+        return prepare(opt, given)
+    except Exception as error:
+        if opt['dist'] or not stop_request.is_seen:  # the other processes cannot be asked, as they may be anywhere
+            raise
+        get_root_logger().warning('Stopped before the first iteration.')
+        raise StopRequested(stop_request.agreed(torch.device('cpu'))) from error
 
 
 class TrainingLoop:

@@ -43,6 +43,7 @@ class Safeguards:
     Attributes:
         stop_request: The stop signals. The loop sets it.
         tb_logger: The TensorBoard writer, or None. The loop sets it.
+        resume_result: The result of the model's ``resume_training``, or None for a new run.
     """
 
     def __init__(
@@ -63,8 +64,7 @@ class Safeguards:
         self._setups, self._tensor_names = describe_optimizers(model), dict[Any, str]()
         name_tensors(model, self._tensor_names)
         check_unused_parameters(model, position.current_iter, options.total_iter)
-        if state:
-            self._resume(state)
+        self.resume_result = self._resume(state) if state else None
         self.precision = Precision(
             model, amp=options.amp, channels_last=options.channels_last, compiled=options.networks_to_compile
         )
@@ -108,7 +108,7 @@ class Safeguards:
             'scalers': {letter: scaler.state_dict() for letter, scaler in self.precision.scalers.items()},
         }
 
-    def _resume(self, state: dict[str, Any]) -> None:
+    def _resume(self, state: dict[str, Any]) -> Any:
         """Load a training state into the model, and log the options that have changed."""
         # Stepping the scheduler first is correct, because the optimizer already stepped before the run stopped.
         warnings.filterwarnings('ignore', r'Detected call of `lr_scheduler.step\(\)` before', UserWarning)
@@ -129,7 +129,7 @@ class Safeguards:
         state = with_new_options(
             self.model, state, warmup_iter=self.options.warmup_iter, total_iter=self.options.total_iter, changed=changed
         )
-        self.model.resume_training(state)
+        return self.model.resume_training(state)
 
     def read(self, load: Callable[[], Data]) -> Data:
         """Return the result of ``load``, which reads the data of the next iteration.

@@ -2,9 +2,10 @@
 
 import inspect
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from pathlib import Path
+from types import MethodType
 from typing import Any
 
 import torch.distributed as dist
@@ -13,10 +14,11 @@ from dlvr_plugin.basicsr_integration.patch import note_skipped
 from dlvr_plugin.basicsr_integration.scripts.command_line import TolerantOptions
 from dlvr_plugin.basicsr_integration.scripts.seeded_training import SeededTraining
 from dlvr_plugin.core.errors import DivergenceError, StopRequested
+from dlvr_plugin.core.wrappers import wrap
 from dlvr_plugin.evaluation.validation import validate
 from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.options.run_options import RunOptions
-from dlvr_plugin.training.loaders import protect_workers, without_racing_thread
+from dlvr_plugin.training.loaders import protect_workers, starting_workers, without_racing_thread
 from dlvr_plugin.training.position import Position
 from dlvr_plugin.training.safeguards import DIVERGENCE_ADVICE, Safeguards
 
@@ -40,19 +42,21 @@ class GuardedTraining:
         prefetchers = dict.fromkeys(('CPUPrefetcher', 'CUDAPrefetcher'), self._build_prefetcher)
         return {'load_resume_state': self._load_state, 'init_tb_logger': self._build_tb_logger, **prefetchers}
 
-    def _load_state(self, load: Callable[..., Any], opt: dict[str, Any]) -> Any:
-        self._state = load(opt)
-        self._position = Position.at_start(self._state, opt, self._given)
+    def _load_state(self, load: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        self._state = load(*args, **kwargs)
+        self._position = Position.at_start(self._state, self._opt, self._given)
         if self._state:
-            self._given.check_resumable(self._state, Path(opt['path']['resume_state']))
+            self._given.check_resumable(self._state, Path(self._opt['path']['resume_state']))
         return self._state
 
-    def _build_tb_logger(self, build: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+    def _build_tb_logger(self, build: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         self._tb_logger = build(*args, **kwargs)
         self._resources.callback(getattr(self._tb_logger, 'close', lambda: None))
         return self._tb_logger
 
-    def build_dataloader(self, build: Callable[..., Any], dataset: Any, options: Any, *args: Any, **kwargs: Any) -> Any:
+    def build_dataloader(
+        self, build: Callable[..., Any], dataset: Any, options: Any, /, *args: Any, **kwargs: Any
+    ) -> Any:
         """Build the training loader with the data order of ``dlvr train``, unless a fork has its own sampler."""
         self._sampler = SeededTraining(self._opt, dataset, kwargs.get('sampler'), self._position)
         if capabilities_of(self._opt).has_data_order and type(kwargs.get('sampler')).__name__ == 'EnlargedSampler':
@@ -63,40 +67,55 @@ class GuardedTraining:
 
     def attach(self, model: Any, val_loaders: list[Any]) -> None:
         """Resume the model, and route the loop's calls through the safeguards."""
-        state, self._state, self._val_loaders = self._state, None, val_loaders
+        self._val_loaders = val_loaders
         self._guards = guards = Safeguards(
             model,
             options=self._options,
             given=self._given,
             position=self._position,
             order=self._sampler.order,
-            state=state,
+            state=self._state,
         )
         guards.updates.stops_on_losses = False  # a custom model may drop a NaN term itself
         guards.tb_logger = self._tb_logger
         self._resources.enter_context(guards.stop_request)
-        model.resume_training = lambda state: state.update(epoch=self._sampler.first_epoch)
-        model.validation = partial(_unless_extended, self._validate, partial(type(model).validation, model))
-        model.update_learning_rate = partial(self._start_iteration, model.update_learning_rate)
-        model.optimize_parameters = partial(self._optimize, model.optimize_parameters)
-        get_log = model.get_current_log
-        model.get_current_log = partial(_unless_extended, lambda: guards.complete_log(get_log()), get_log)
-        model.save = partial(_unless_extended, partial(self._save, model.save), model.save)
+        model.validation = wrap(MethodType(type(model).validation, model), partial(_if_stock_call, self._validate, 4))
+        model.save = wrap(model.save, partial(_if_stock_call, partial(self._save, model.save), 2))
+        model.get_current_log = wrap(model.get_current_log, self._get_log)
+        model.resume_training = wrap(model.resume_training, self._resume)
+        model.update_learning_rate = wrap(model.update_learning_rate, self._start_iteration)
+        model.optimize_parameters = wrap(model.optimize_parameters, self._optimize)
 
-    def _build_prefetcher(self, build: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
-        prefetcher = build(*args, **kwargs)
-        prefetcher.next = partial(self._read, prefetcher.next)
+    def _resume(self, resume: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        if self._state is None or not any(each is self._state for each in (*args, *kwargs.values())):
+            return resume(*args, **kwargs)  # the model's own call
+        self._state['epoch'], self._state = self._sampler.first_epoch, None
+        return self._guards.resume_result  # the safeguards have already made the loop's call
+
+    def _get_log(self, get_log: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        return get_log(*args, **kwargs) if args or kwargs else self._guards.complete_log(get_log())
+
+    def _build_prefetcher(self, build: Callable[..., Any], loader: Any, /, *args: Any, **kwargs: Any) -> Any:
+        with starting_workers(loader):
+            prefetcher = build(loader, *args, **kwargs)
+        prefetcher.next = wrap(prefetcher.next, self._read)
+        prefetcher.reset = wrap(prefetcher.reset, partial(self._reset, loader))
         # The workers end with their iterator, which a notebook's traceback would keep alive.
         self._resources.callback(setattr, prefetcher, 'loader', None)
         self._resources.callback(setattr, getattr(prefetcher, 'ori_loader', prefetcher), '_iterator', None)
         return prefetcher
 
-    def _read(self, load: Callable[[], Any]) -> Any:
+    def _reset(self, loader: Any, reset: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        """Guard the start of an epoch, which waits for persistent workers, and with CUDA prefetching for a batch."""
         with self._reporting_stops():
-            self._batch = self._guards.read(load)
+            return self._guards.read(starting_workers(loader)(partial(reset, *args, **kwargs)))
+
+    def _read(self, load: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        with self._reporting_stops():
+            self._batch = self._guards.read(partial(load, *args, **kwargs))
         return self._batch
 
-    def _start_iteration(self, update_learning_rate: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+    def _start_iteration(self, update_learning_rate: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         if self._is_stepping or args[:1] != (self._position.current_iter + 1,):  # the model's own call
             return update_learning_rate(*args, **kwargs)
         with self._reporting_stops():
@@ -108,7 +127,7 @@ class GuardedTraining:
         self._step.enter_context(self._guards.stepping())  # the loop calls feed_data next, which may also sample
         return result
 
-    def _optimize(self, optimize_parameters: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+    def _optimize(self, optimize_parameters: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         if self._is_stepping:  # the model repeats its step
             return optimize_parameters(*args, **kwargs)
         self._is_stepping = True
@@ -126,14 +145,17 @@ class GuardedTraining:
                 self._guards.save_if_needed()  # so that the run can be extended
         return save(epoch, current_iter)
 
-    def _validate(self, loader: Any, current_iter: int, tb_logger: Any, save_img: bool = False) -> None:
+    def _validate(self, dataloader: Any, current_iter: int, tb_logger: Any, save_img: bool = False) -> Any:
         with self._reporting_stops():
-            if loader in self._val_loaders:  # a model may validate its own loader in only one process
+            if dataloader in self._val_loaders:  # a model may validate its own loader in only one process
                 self._guards.agree_on_tensors()
             with self._guards.validating():
-                validate(self._guards.model, loader, current_iter, tb_logger, save_img, self._guards.stop_request)
-        if loader in self._val_loaders[-1:]:
+                result = validate(
+                    self._guards.model, dataloader, current_iter, tb_logger, save_img, self._guards.stop_request
+                )
+        if dataloader in self._val_loaders[-1:]:
             self._guards.record_validation()
+        return result
 
     @contextmanager
     def _reporting_stops(self) -> Iterator[None]:
@@ -150,10 +172,21 @@ class GuardedTraining:
             raise SystemExit(stop.exit_code) from None
 
 
-def _unless_extended(guarded: Callable[..., Any], original: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
-    """Call ``guarded``, unless a custom model passes arguments that only its own method accepts."""
+def _if_stock_call(
+    guarded: Callable[..., Any], count: int, original: Callable[..., Any], /, *args: Any, **kwargs: Any
+) -> Any:
+    """Call ``guarded`` with the first ``count`` arguments, or ``original`` if a custom model passes any others.
+
+    A fork may have changed the names and the defaults of the arguments, or accept BasicSR's through ``**kwargs``.
+    """
+    stock_args, stock_kwargs = args, kwargs
+    with suppress(TypeError, ValueError):
+        call = inspect.signature(original).bind(*args, **kwargs)
+        given, stock_kwargs = len(call.args), call.kwargs
+        call.apply_defaults()
+        stock_args = call.args[: max(given, count)]
     try:
-        inspect.signature(guarded).bind(*args, **kwargs)
+        inspect.signature(guarded).bind(*stock_args, **stock_kwargs)
     except TypeError:
         return original(*args, **kwargs)
-    return guarded(*args, **kwargs)
+    return guarded(*stock_args, **stock_kwargs)
