@@ -143,7 +143,7 @@ def compare(variables):
         if old is None and not inspect.ismodule(owner) and inspect.isfunction(method := getattr(type(owner), name, 0)):
             old = method.__get__(owner)
             if is_wrapper(new) and hasattr(new, '__wrapped__'):  # PyTorch's schedulers also replace a method
-                old = inspect.unwrap(new, stop=lambda each: not is_wrapper(each))
+                old = inspect.unwrap(new, stop=lambda each: inspect.ismethod(each) or not is_wrapper(each))
         if old is not None and new is not old and is_wrapper(new):
             found.add(f'{label}.{name}')
             faults.update(f'{label}.{name} {each}' for each in find_faults(old, new))
