@@ -139,7 +139,8 @@ def compare(variables):
         for name, value in getattr(each, '__dict__', {}).items()
     ]
     for owner, label, name, new in (*list_attributes(), *attributes):
-        old = before.get((id(owner), name))
+        owners = owner.__mro__ if isinstance(owner, type) else [owner]  # a patch may override an inherited method
+        old = next(filter(None, (before.get((id(each), name)) for each in owners)), None)
         if old is None and not inspect.ismodule(owner) and inspect.isfunction(method := getattr(type(owner), name, 0)):
             old = method.__get__(owner)
             if is_wrapper(new) and hasattr(new, '__wrapped__'):  # PyTorch's schedulers also replace a method
