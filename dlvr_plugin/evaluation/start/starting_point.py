@@ -174,8 +174,9 @@ def _similarity(pair: Pair, frames: Sequence[np.ndarray]) -> float:
     """Return at least 1 if an input frame shows the ground truth as a whole, or in the parts that no mask covers."""
     truth, *inputs = (cv2.GaussianBlur(each, (0, 0), 4) for each in (pair.truth, *frames))
     correlation = max(cv2.matchTemplate(each, truth, cv2.TM_CCOEFF_NORMED).item() for each in inputs)
+    blur = max(1, pair.truth.shape[1] / pair.lq.shape[-1] / 2)  # removes the detail that the input cannot have
     # As complex numbers, the gradients (H, W) have a product whose angle is the angle between them.
-    gradients = (np.gradient(cv2.GaussianBlur(each, (0, 0), 1)) for each in (pair.truth, frames[len(frames) // 2]))
+    gradients = (np.gradient(cv2.GaussianBlur(each, (0, 0), blur)) for each in (pair.truth, frames[len(frames) // 2]))
     first, second = (rows + 1j * columns for rows, columns in gradients)
     products = (first * second.conj())[np.minimum(abs(first), abs(second)) > 0.5]
     shared = np.count_nonzero(abs(np.angle(products)) < 0.2) / max(len(products), 1)
