@@ -9,7 +9,7 @@ import os
 from collections import deque
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -104,7 +104,7 @@ def _validate(
     if keeps_own_loop(model, dataloader.dataset):
         model.opt['val'].setdefault('suffix', None)  # optional in the plugin's files, but such loops index it
         return call.run(current_iter=current_iter)
-    with _training_unchanged(model):
+    with _training_unchanged(model), getattr(model, 'explaining_validation', nullcontext)(dataloader):
         run = _Run(model, dataloader.dataset, current_iter, save_img, stop_request, call)
         values, images = measure_once(
             model, run.dataset, current_iter, save_img=save_img, measure=run.measure, path_of=run.path_of

@@ -62,6 +62,7 @@ MISTAKES = {
     ),
     'gray output, our loss': ('mixed', SCRATCH | NO_VAL | undeclared(channels=1), WARNS, ['channels', 'num_out_ch']),
     'gray output, L1': ('stock', SCRATCH | NO_VAL | undeclared(channels=1), WARNS, ['L1Loss', 'broadcast', 'channels']),
+    'undeclared length in a test': ('test', undeclared_test() | {'datasets.test.num_frame': 7}, STOPS, ['be 5']),
     'gray output in a test': ('test', undeclared_test(channels=1), STOPS, ['different channels']),
     'time axis, L1': ('mixed', SCRATCH | NO_VAL | L1 | undeclared(keeps_time=True), WARNS, ['L1Loss', 'time axis']),
     'windows for a discriminator': ('mixed', GAN | NO_VAL, STOPS, ['network_d', 'gt_frames: middle']),
