@@ -1,6 +1,11 @@
 """The script that compares the checkout with a release."""
 
+import json
+import os
 import runpy
+import subprocess
+import sys
+from types import SimpleNamespace
 
 import cv2
 import numpy as np
@@ -40,6 +45,43 @@ def test_each_kind_of_difference_is_found_and_metadata_is_ignored(tmp_path):
     for index, (changes, kinds) in enumerate(cases):
         assert list(OUTCOMES['find_differences'](before, outcome(tmp_path / str(index), **changes))) == kinds
     assert list(OUTCOMES['find_differences'](outcome(tmp_path / 'failed', code=1), before)) == ['exit code']
+
+
+@pytest.mark.parametrize(
+    ('changes', 'kinds'),
+    [
+        ({}, []),
+        ({'run/models/net_g_latest.pth': 'other'}, ['weights']),
+        ({'run/models/net_g_2.pth': 'early'}, ['files']),
+        ({'run/a_4.png': 'periodic'}, ['images']),
+        ({'run/a_6.png': 'final'}, ['files']),
+    ],
+)
+def test_adding_a_loss_may_change_only_what_is_documented(monkeypatch, changes, kinds):
+    monkeypatch.setitem(sys.modules, 'outcomes', SimpleNamespace(**OUTCOMES))
+    remove = runpy.run_path(str(REPOSITORY / 'scripts/release/documented.py'))['without_documented_differences']
+    shared = {'run/models/net_g_latest.pth': 'last', 'run/a_2.png': 'first'}
+    plain = {**shared, 'run/training_states/3.state': 'G', 'run/a_4.png': 'periodic', 'run/a_6.png': 'final'}
+    with_loss = {**shared, 'run/training_states/3.state': 'G and T', 'run/a_4.png': 'final'}
+    with_loss |= {'run/models/net_g_4.pth': 'last', 'run/training_states/4.state': 'G and T', **changes}
+    outcomes = (OUTCOMES['Outcome']([0], [], files) for files in (plain, with_loss))
+    assert list(OUTCOMES['find_differences'](*remove(*outcomes, 4))) == kinds
+
+
+@pytest.mark.slow
+@pytest.mark.posix('fork')
+def test_worker_runs_a_fork_with_the_chosen_plugin_or_without_any(tmp_path):
+    runpy.run_path(str(REPOSITORY / 'scripts/release/fork.py'))['write_fork'](tmp_path, edits_script=True)
+    (tmp_path / 'release').mkdir()
+    (tmp_path / 'release/dlvr_plugin.py').write_text('')
+    (tmp_path / 'plugin.py').write_text('import dlvr_plugin\nprint(dlvr_plugin.__file__)')
+    (tmp_path / 'edited.py').write_text('from basicsr.models.sr_model import SRModel\nSRModel.follow_score')
+    jobs = [(str(tmp_path / 'release'), 'plugin'), ('', 'plugin'), ('', 'edited')]
+    lines = ''.join(json.dumps([str(tmp_path), tree, module, []]) + '\n' for tree, module in jobs)
+    command = [sys.executable, REPOSITORY / 'scripts/release/worker.py']
+    codes = subprocess.check_output(command, input=lines, text=True, env=os.environ | {'PYTHONPATH': ''})
+    assert codes.split() == ['0', '1', '0']
+    assert str(tmp_path / 'release/dlvr_plugin.py') in (tmp_path / 'output.txt').read_text('utf-8')
 
 
 def intentions_of(tmp_path, version, cases, kinds):

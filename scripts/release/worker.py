@@ -1,6 +1,7 @@
 """Runs the commands of compare.py with the version of the plugin on PYTHONPATH, each in a forked process.
 
-It reads one job per line, and prints its exit code. It must also work with earlier releases.
+It reads one job per line, and prints its exit code. It must also work with earlier releases. If PYTHONPATH is empty,
+each job imports BasicSR and its version of the plugin itself, so that it can use a fork, or run without the plugin.
 """
 
 import contextlib
@@ -18,7 +19,8 @@ import torch
 
 _TIMEOUT = 300  # seconds
 # Importing these once saves most of each command's time.
-_PRELOADED = ('dlvr_plugin', 'basicsr', 'dlvr_plugin.train', 'dlvr_plugin.cli.restore_flags', 'torch._dynamo')
+_PLUGIN = ('dlvr_plugin', 'basicsr', 'dlvr_plugin.train', 'dlvr_plugin.cli.restore_flags')
+_LIBRARIES = ('torch._dynamo', 'torchvision', 'cv2', 'scipy.ndimage', 'scipy.stats')
 
 
 def _refuse_network(*args: Any) -> NoReturn:
@@ -38,7 +40,18 @@ def _use_random_vgg() -> None:
         patch.read_published = lambda url: nets['vgg16' if 'vgg16' in url else 'vgg19'].state_dict()
 
 
-def _run(folder: str, module: str, words: list[str]) -> int:
+def _choose_plugin(tree: str) -> None:
+    """Import the plugin from a source tree, as its import hook would. Without a tree, keep it from being imported."""
+    sys.path[:0] = [os.getcwd(), tree] if tree else [os.getcwd()]
+    if tree:
+        importlib.import_module('dlvr_plugin')
+        return
+    sys.modules['dlvr_plugin'] = None
+    # BasicSR imports a function from this module, which torchvision 0.17 removed.
+    sys.modules['torchvision.transforms.functional_tensor'] = sys.modules['torchvision.transforms.functional']
+
+
+def _run(folder: str, plugin: str, module: str, words: list[str]) -> int:
     os.chdir(folder)
     os.environ['DLVR_ROOT'] = folder
     log = os.open('output.txt', os.O_WRONLY | os.O_CREAT | os.O_APPEND)
@@ -47,6 +60,8 @@ def _run(folder: str, module: str, words: list[str]) -> int:
     signal.alarm(_TIMEOUT)
     sys.argv = [module, *words]
     try:
+        if 'dlvr_plugin' not in sys.modules:
+            _choose_plugin(plugin)
         runpy.run_module(module, run_name='__main__', alter_sys=True)
     except SystemExit as stop:
         return stop.code if isinstance(stop.code, int) else int(bool(stop.code))
@@ -59,9 +74,11 @@ def _run(folder: str, module: str, words: list[str]) -> int:
 def main() -> None:
     """Serve until the input ends."""
     socket.getaddrinfo = _refuse_network
-    for name in _PRELOADED:
+    has_plugin = bool(os.environ.get('PYTHONPATH'))
+    for name in (*_PLUGIN * has_plugin, *_LIBRARIES):
         importlib.import_module(name)
-    _use_random_vgg()
+    if has_plugin:
+        _use_random_vgg()
     gc.freeze()
     for line in sys.stdin:
         if (child := os.fork()) == 0:
