@@ -11,16 +11,14 @@ from dlvr_plugin.clips.clip_folders import log_once
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.typed_values import as_yaml
 from dlvr_plugin.evaluation.evaluation_file import GROUND_TRUTH
-from dlvr_plugin.options.problems import KeyPath, OptionsError, value_at
+from dlvr_plugin.options.problems import KeyPath, OptionsError
 from dlvr_plugin.options.yaml_reader import Document, read_file
+from dlvr_plugin.tools.sweep.kept_settings import KeptSettings
 from dlvr_plugin.tools.sweep.option_changes import ChangedOptions
 from dlvr_plugin.tools.sweep.slugs import choose_slugs
 from dlvr_plugin.tools.sweep.sweep_file import SweepFile
 from dlvr_plugin.tools.sweep.sweep_folder import FILE_NAME, Case, Measure, Run, Sweep, read_sweep
-from dlvr_plugin.weights.training_state import states_in
 
-# The values of train.ema_decay that the included files had up to version 0.9, each with its replacements.
-_REPLACED_DECAYS = {0.998: (0.9, 0.92, 0.933, 0.96, 0.9857), 0.99: (0.846, 0.867, 0.9), 0.98: (0.2,)}
 _LONGEST_NAME = 120
 Changes = tuple[KeyPath, KeyPath]
 """An override: the option key to set, or () for a mapping of overrides, and the key of its value in the sweep file."""
@@ -74,6 +72,7 @@ class _Planner:
         self._bases: dict[str, Document] = {}
         folder = self._root / 'sweeps' / self._name
         self._recorded = read_sweep(folder) if (folder / FILE_NAME).exists() else None
+        self._kept = KeptSettings(self._recorded)
         self._slugs: dict[str, str] = {}
         self._before: dict[str, Case] = {}
         self._runs: dict[str, PlannedRun] = {}
@@ -183,6 +182,7 @@ class _Planner:
         training = ChangedOptions(
             self._base(base, key if self._at(key) else ('base',)), f'{document.name}, {case!r}', folders, seed
         )
+        self._kept.keep_loss_network(training)
         for into, at in changes:
             value = self._at(at)
             if into:
@@ -193,7 +193,7 @@ class _Planner:
             if given not in (None, seed, '{seed}'):
                 problem = f'manual_seed: {as_yaml(given)} has no effect. List the seeds under seeds instead.'
                 log_once(str(self._error(at, problem)))
-        self._keep_recorded_decay(case, training)
+        self._kept.keep_decay(case, training)
         name = f'{self._name}_{suffix}'
         training.set(('manual_seed',), seed, document.place(('seeds', self._seeds.index(seed))))
         training.set(('name',), name, document.place(('name',)))
@@ -209,22 +209,6 @@ class _Planner:
         )
         self._runs[name] = PlannedRun(run, case, training, changed_test)
         return run
-
-    def _keep_recorded_decay(self, case: str, training: ChangedOptions) -> None:
-        """Keep the EMA decay with which the sweep has started, if an included file has since replaced it."""
-        sweep, key = self._recorded, ('train', 'ema_decay')
-        if sweep is None or not any(states_in(sweep.experiment_folder(x) / 'training_states') for _, x in sweep.runs()):
-            return
-        runs = [(each.name, run.options) for each, run in sweep.runs() if run.trains]
-        own = [options for name, options in runs if name == case] or [options for _, options in runs]
-        recorded, new = [value_at(options, key) for options in own], training.find(key)
-        old = next((each for each, faster in _REPLACED_DECAYS.items() if each in recorded and new in faster), None)
-        if old and new not in recorded:
-            training.set(key, old, str(sweep.folder / FILE_NAME))
-            log_once(
-                f'{case}: keeping train.ema_decay: {old}, with which this sweep has started, so that its runs stay '
-                f'comparable. To use {new}, rename the sweep.'
-            )
 
     def _plan_test(self, test: str, case: str, name: str, experiment: str, training: ChangedOptions) -> ChangedOptions:
         """Return the test options for evaluating the latest generator checkpoint of an experiment."""

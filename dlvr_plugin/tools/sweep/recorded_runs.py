@@ -50,7 +50,12 @@ def join_recorded(sweep: Sweep) -> Sweep:
 def changes_of(before: Mapping[str, Any], after: Mapping[str, Any]) -> list[Difference]:
     """Return the differences between two sets of training options that affect the training result."""
     differences = [each for each in find_differences(plain(before), plain(after)) if not _pins_recipe(each, before)]
-    return [each for each in differences if each.on_resume.rule != 'free' or each.key[0] == 'path']
+    return [each for each in differences if each.on_resume.rule != 'free' or _sets_initial_weights(each)]
+
+
+def _sets_initial_weights(change: Difference) -> bool:
+    """Return True for an option that a resumed run ignores, but that would make new runs incomparable with it."""
+    return change.key[0] == 'path' or change.key == ('network_t', 'color_init_scale')
 
 
 def _pins_recipe(change: Difference, before: Mapping[str, Any]) -> bool:

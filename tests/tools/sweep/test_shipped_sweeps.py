@@ -111,3 +111,51 @@ def test_started_sweep_keeps_the_slow_ema_of_an_earlier_release(plan_of, host_lo
     resumed = join_recorded(plan_of(path).sweep)
     assert [run.options for _, run in resumed.runs()] == [run.options for _, run in earlier.runs()]
     assert any('keeping train.ema_decay: 0.998' in line for line in host_log)
+
+
+def start(sweep):
+    """Record a sweep, and give each of its runs a checkpoint."""
+    sweep.folder.mkdir(parents=True)
+    write_sweep(sweep)
+    for run in (run for _, run in sweep.runs() if run.trains):
+        (states := sweep.experiment_folder(run) / 'training_states').mkdir(parents=True, exist_ok=True)
+        (states / '100.state').touch()
+
+
+def settings_of_t(options):
+    section = options['train'].get('discriminative_opt') or options['train'].get('adversarial_opt') or {}
+    return section.get('bn_statistics', 'joint'), options['network_t'].get('color_init_scale', 1)
+
+
+def with_t(sweep):
+    return [run.options for _, run in sweep.runs() if run.trains and run.options.get('network_t')]
+
+
+@pytest.mark.parametrize('name', ['table4', 'table4_small', 'table6', 'table7', 'figure6', 'replication_tables'])
+def test_sweeps_of_the_paper_use_separate_statistics_and_a_nearly_gray_t(plan_of, name):
+    runs = with_t(plan_of(REPOSITORY / f'options/sweep/{name}.yml').sweep)
+    assert set(map(settings_of_t, runs)) == {('per_sequence', 0.2)}
+
+
+@pytest.mark.parametrize('name', ['table4', 'table4_small'])
+def test_started_sweep_keeps_the_loss_network_of_an_earlier_release(plan_of, name):
+    path = REPOSITORY / f'options/sweep/{name}.yml'
+    earlier = plan_of(path).sweep
+    for options in with_t(earlier):
+        del options['network_t']['color_init_scale']
+        del (options['train'].get('discriminative_opt') or options['train']['adversarial_opt'])['bn_statistics']
+    start(earlier)
+    for _ in range(2):  # the first resume records the sweep again
+        resumed = join_recorded(plan_of(path).sweep)
+        assert set(map(settings_of_t, with_t(resumed))) == {('joint', 1)}
+        write_sweep(resumed)
+
+
+def test_started_sweep_rejects_another_initialization_of_t(plan_of):
+    path = REPOSITORY / 'options/sweep/table6.yml'
+    earlier = plan_of(path).sweep
+    for options in with_t(earlier):
+        options['network_t']['color_init_scale'] = 0.5
+    start(earlier)
+    with pytest.raises(ValueError, match=r'color_init_scale: 0.5 -> 0.2'):
+        join_recorded(plan_of(path).sweep)

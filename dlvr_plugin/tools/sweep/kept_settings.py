@@ -1,0 +1,63 @@
+"""Keeps the settings with which a sweep has started, if the included option files have since replaced them."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from dlvr_plugin.clips.clip_folders import log_once
+from dlvr_plugin.options.problems import value_at
+from dlvr_plugin.tools.sweep.option_changes import ChangedOptions
+from dlvr_plugin.tools.sweep.sweep_folder import FILE_NAME, Sweep
+from dlvr_plugin.weights.training_state import states_in
+
+# The values of train.ema_decay that the included files had up to version 0.9, each with its replacements.
+_REPLACED_DECAYS = {0.998: (0.9, 0.92, 0.933, 0.96, 0.9857), 0.99: (0.846, 0.867, 0.9), 0.98: (0.2,)}
+_DECAY, _COLOR = ('train', 'ema_decay'), ('network_t', 'color_init_scale')
+_SECTIONS_OF_T = ('discriminative_opt', 'adversarial_opt')
+
+
+class KeptSettings:
+    """Restores earlier settings in the runs of a sweep. It changes nothing unless a run has a checkpoint.
+
+    Args:
+        recorded: The sweep as its folder records it, or None for a new sweep.
+    """
+
+    def __init__(self, recorded: Sweep | None) -> None:
+        self._runs: list[tuple[str, Mapping[str, Any]]] = []
+        self._place = str(recorded.folder / FILE_NAME) if recorded else ''
+        if recorded and any(states_in(recorded.experiment_folder(x) / 'training_states') for _, x in recorded.runs()):
+            self._runs = [(case.name, run.options) for case, run in recorded.runs() if run.trains]
+
+    def keep_decay(self, case: str, training: ChangedOptions) -> None:
+        """Restore the EMA decay in the final options of a run."""
+        recorded, new = [value_at(options, _DECAY) for options in self._options_of(case)], training.find(_DECAY)
+        old = next((each for each, faster in _REPLACED_DECAYS.items() if each in recorded and new in faster), None)
+        if old and new not in recorded:
+            training.set(_DECAY, old, self._place)
+            log_once(
+                f'{case}: keeping train.ema_decay: {old}, with which this sweep has started, so that its runs stay '
+                f'comparable. To use {new}, rename the sweep.'
+            )
+
+    def keep_loss_network(self, base: ChangedOptions) -> None:
+        """Restore T's initialization and batch statistics in a base file, before the sweep's overrides are applied.
+
+        The included files changed both settings together, so a sweep without ``color_init_scale`` predates the change.
+        """
+        with_t = [options for _, options in self._runs if options.get('network_t')]
+        if not with_t or base.find(_COLOR) is None or any(value_at(each, _COLOR) is not None for each in with_t):
+            return
+        base.remove(_COLOR)
+        kept = ["T's default initialization"]
+        for key in (('train', section, 'bn_statistics') for section in _SECTIONS_OF_T):
+            if base.find(key) == 'per_sequence' and any(value_at(each, key) != 'per_sequence' for each in with_t):
+                base.set(key, 'joint', self._place)
+                kept.append('bn_statistics: joint')
+        log_once(
+            f'Keeping {" and ".join(kept)}, with which this sweep has started, so that its runs stay comparable. To '
+            'use the settings of the base file, rename the sweep.'
+        )
+
+    def _options_of(self, case: str) -> Sequence[Mapping[str, Any]]:
+        """Return the recorded options of a case's runs, or of all runs if the case is new."""
+        return [options for name, options in self._runs if name == case] or [options for _, options in self._runs]
