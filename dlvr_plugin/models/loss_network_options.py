@@ -4,11 +4,15 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
 from typing import Annotated, Any, ClassVar
 
-from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built, NoOption, check_arguments
+from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built, NoOption, OnResume, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.method.paper.loss_network import BNStatistics, Fake
 from dlvr_plugin.models.host_models import GeneratorType
+
+_OTHER_STATISTICS = OnResume(
+    'applied', 'T has learned with the earlier statistics; restore them to keep the run unchanged'
+)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -34,7 +38,7 @@ class LossNetworkOptions:
         fake: Type of fake sequence for T: 'mixed' puts a generated frame between ground-truth neighbors, and
             'generated' also uses generated neighbors, so a sliding-window generator needs 2N more frames in num_frame.
         bn_statistics: Batch norm statistics in T: 'joint' computes them over real and fake sequences together, and
-            'per_sequence' computes them separately.
+            'per_sequence' computes them separately, as the paper's option files do.
         random_shift: Number of rows and columns to crop from T's input, at a random offset per iteration; 0 disables
             cropping, as in the paper, and 16 covers every alignment with T's strided convolutions uniformly.
         init_t_iters: Number of initial iterations that train only T, copied from ``train.init_t_iters``.
@@ -48,7 +52,7 @@ class LossNetworkOptions:
     """The name of the ``train`` subsection that contains all of these options except ``init_t_iters``."""
 
     fake: Fake = 'mixed'
-    bn_statistics: BNStatistics = 'joint'
+    bn_statistics: Annotated[BNStatistics, _OTHER_STATISTICS] = 'joint'
     random_shift: Annotated[int, NOT_NEGATIVE] = 0
     init_t_iters: Annotated[int, NOT_NEGATIVE, NoOption()] = 0
 

@@ -64,6 +64,16 @@ def test_resume_distinguishes_allowed_and_forbidden_option_changes(opt):
     }
 
 
+def test_run_with_the_default_t_resumes_with_the_settings_of_the_paper_files(opt, tmp_path):
+    after = deepcopy(opt)
+    after['network_t']['color_init_scale'] = 0.2
+    after['train']['discriminative_opt']['bn_statistics'] = 'per_sequence'
+    state = {'iter': 10, 'options': given(opt).values}
+    given(after).check_resumable(state, tmp_path / '10.state')
+    (line,) = given(after).changes_since(state)
+    assert re.search('bn_statistics: joint -> per_sequence, from iteration 11 .*restore them', line)
+
+
 def test_option_diff_ignores_explicit_defaults(opt):
     after = deepcopy(opt)
     after['train'].update(
