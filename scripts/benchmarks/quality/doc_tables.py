@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from statistics import fmean
 
+from replication_tables import study_table
 from runs import markdown
 from tables import COLUMNS, RATERS, Row, grouped, rating_table, read_csv, score_table
 from tasks import BLENDED, PREVIOUS, VALIDATION
@@ -34,6 +35,8 @@ def doc_table(files: str, view: str | None) -> str:
     """Format CSV files, separated by commas, in full or in the view that a page names."""
     tables = {each: read_csv(RESULTS / each) for each in files.split(',')}
     rows = [row for each in tables.values() for row in each]
+    if view == 'study':
+        return study_table(Path(files).stem, rows)
     if view == 'headline':
         return mean_table(rows, 'Vid4', _HEADLINE, _MAIN_SCORES)
     if view == 'ablations':

@@ -10,7 +10,6 @@ import sys
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from statistics import fmean
 
 import yaml
 from build_model import check_origin, pack, pretraining_of, run_module
@@ -20,7 +19,6 @@ from pretrain import HERE, OUTPUT
 from safetensors.torch import save
 
 from dlvr_plugin.basicsr_integration import apply_patches
-from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.outputs import write_outputs
@@ -30,10 +28,9 @@ from dlvr_plugin.weights.model_zoo import resolve_weights
 from dlvr_plugin.weights.training_state import states_in
 
 sys.path.append(str(Path(__file__).parents[2] / 'benchmarks' / 'quality'))
-from artifacts import chroma_noise, color_drift
+from color_scores import ColorScores
 from downloads import OTHER_SOURCES, fetch_listed
 from fine_tuning import Model
-from tables import Row
 from tasks import START, VALIDATION, ClipSet
 from whole_clips import TASK, parse_flags
 from whole_clips_edvr import WholeNetworks
@@ -76,19 +73,8 @@ EXPERIMENTS = {
 }
 
 
-class ColorValidation(WholeNetworks):
-    """A comparison on the validation clips that also measures colored patterns and casts, which Mosaic ignores."""
-
-    def score(self, models: Sequence[Model]) -> list[Row]:
-        """Return one row per model and clip."""
-        gt, folders = self.restore(VALIDATION, models)
-        restored = {model.method: ClipReader(folder) for model, folder in zip(models, folders, strict=True)}
-        rows = []
-        for row in super().score(models):
-            frames, truth = (list(each.read_frames(row['clip'])) for each in (restored[row['method']], ClipReader(gt)))
-            noise, drift = fmean(map(chroma_noise, frames)), fmean(map(color_drift, frames, truth))
-            rows.append({**row, 'chroma_noise': noise, 'color_drift': drift})
-        return rows
+class ColorValidation(ColorScores, WholeNetworks):
+    """A comparison of whole networks that also measures colored patterns and casts."""
 
 
 def result_of(name: str) -> Path:

@@ -1,6 +1,9 @@
 # The experiments of paper_losses.py, whose class Experiment describes the keys.
 
-# The paper's recipe. T's own phase is a separate run, so that the ablations get the same T and the same samples.
+# The paper's settings, with separate batch statistics and nearly gray initial filters in T.
+replication: {file: train_EDVR_S_replication.yml, iterations: 50000, score_every: 5000}
+
+# The same with the default T. T's own phase is a separate run, so that the ablations get the same T and the same samples.
 recipe_t:
   file: train_EDVR_S_paper_recipe.yml
   iterations: 20000

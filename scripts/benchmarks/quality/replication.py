@@ -1,0 +1,131 @@
+"""Repeat the paper's ablations on the reconstruction layers of the official BasicVSR, with dlvr sweep.
+
+Each study is a file options/sweep/replication_STUDY.yml:
+
+settings   chooses T's batch statistics and initial filters, on validation clips from DAVIS
+tables     the paper's Tables 4, 6 and 7, on all of Vid4
+readings   the new fake with both kinds of batch statistics, with three seeds, on all of Vid4
+additions  the random shift and AntialiasingLoss, which are not in the paper, on the validation clips
+
+The command downloads the data and the weights, and caches the propagation features (4 GB). It writes the scores and
+contact sheets to results/benchmark/replication. Run it again to resume.
+"""
+
+import argparse
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import numpy as np
+from artifacts import phase_variation
+from cache_basicvsr import cache_clips
+from color_scores import color_scores
+from flags import positive
+from replication_tables import study_table
+from sheets import SIZE, contact_sheet, grid_corners
+from tables import Row, csv_bytes
+from tasks import TRUTH
+from whole_clips import SETS, TASK, fetch_clips, parse_flags
+
+from dlvr_plugin.clips.clip_reader import ClipReader
+from dlvr_plugin.clips.images import image_bytes
+from dlvr_plugin.core.command import exit_code_of
+from dlvr_plugin.core.filesystem.files import make_folder
+from dlvr_plugin.core.filesystem.outputs import write_outputs
+from dlvr_plugin.core.progress_bar import progress_bar
+from dlvr_plugin.metrics import METRICS
+from dlvr_plugin.metrics.dists_network import DistsDistance
+from dlvr_plugin.tools.sweep.results import SweepResults, read_results, result_of
+from dlvr_plugin.tools.sweep.run_state import dataset_options, results_folder
+from dlvr_plugin.tools.sweep.sweep_folder import Run, read_sweep
+from dlvr_plugin.weights.model_zoo import BASICVSR, fetch_model
+
+sys.path.append(str(Path(__file__).parents[2] / 'bundled_model'))
+from basicvsr_data import prepare_training, prepare_validation
+
+STUDIES = ('settings', 'tables', 'readings', 'additions')
+_ON_VID4 = ('tables', 'readings')
+_REUSED = {'readings': 'replication_tables', 'additions': 'replication_settings'}  # sweeps with identical runs
+_VID4_CACHE = Path('datasets/basicvsr_zoo/Vid4_cache')
+_OUTPUT = Path('results/benchmark/replication')
+
+
+def run_sweep(study: str, args: argparse.Namespace) -> SweepResults:
+    """Prepare the data of a study, and train and test its unfinished runs."""
+    prepare_training(args.mirror)
+    if study in _ON_VID4:
+        fetch_clips(args.mirror)
+        cache_clips(fetch_model(BASICVSR), SETS['Vid4'].source, _VID4_CACHE)
+    else:
+        prepare_validation(args.mirror)
+    command = ['sweep', 'run', f'options/sweep/replication_{study}.yml', '--jobs', str(args.jobs)]
+    if args.only:
+        command += ['--only', *args.only]
+    if study in _REUSED and Path('sweeps', _REUSED[study]).exists():
+        command += ['--reuse', _REUSED[study]]
+    if args.lpips_weights:
+        command += ['--force_yml', f'measure:lpips_weights={args.lpips_weights}']
+    if code := subprocess.call([sys.executable, '-m', 'dlvr_plugin.cli', *command]):
+        sys.exit(code)
+    return read_results(read_sweep(Path('sweeps', f'replication_{study}')))
+
+
+def clips_of(results: SweepResults, run: Run) -> Iterator[tuple[str, np.ndarray, np.ndarray]]:
+    """Yield the name, the restored frames (T, h, w, 3) and the ground truth of each test clip of a run."""
+    dataset = dataset_options(results.sweep, run)
+    restored = ClipReader(results_folder(results.sweep, run, None) / 'visualization' / dataset['name'])
+    truth = ClipReader(Path(dataset['dataroot_gt']))
+    for clip in results.clips:
+        yield clip, np.stack(list(restored.read_frames(clip))), np.stack(list(truth.read_frames(clip)))
+
+
+def artifact_scores(frames: np.ndarray, truth: np.ndarray, dists: DistsDistance) -> dict[str, float]:
+    """Return the scores that the paper's metrics miss. DISTS is slow on a CPU, so it uses only the middle frame."""
+    middle = len(frames) // 2
+    return {
+        'dists': dists.distance(dists.maps(frames[middle]), dists.maps(truth[middle])),
+        'mosaic': phase_variation(frames, TASK.scale),
+        **color_scores(frames, truth),
+    }
+
+
+def report(study: str, results: SweepResults, dists: DistsDistance) -> None:
+    """Write one row per finished run and clip, and one contact sheet per clip. Print the study's table."""
+    runs = [(title, run) for title, each in results.cases.items() for run in each.case.distinct_runs]
+    finished = [(title, run) for title, run in runs if run.name in results.cases[title].evaluations]
+    rows: list[Row] = []
+    crops: dict[str, dict[str, np.ndarray]] = {title: {} for title, _ in (*finished, (TRUTH, None))}
+    for title, run in progress_bar(finished, desc='Scoring artifacts', unit='run'):
+        measured = result_of(results.cases[title].evaluations[run.name])['clips']
+        for clip, frames, truth in clips_of(results, run):
+            scores = {**measured[clip]['mean'], **artifact_scores(frames, truth, dists)}
+            rows.append({'method': title, 'seed': run.seed, 'clip': clip, **scores})
+            ((top, left),) = grid_corners(frames.shape[1:], 1, 1)
+            for name, each in ((title, frames), (TRUTH, truth)):
+                crops[name].setdefault(clip, each[len(each) // 2, top : top + SIZE, left : left + SIZE].copy())
+    files = {_OUTPUT / f'{study}.csv': csv_bytes(rows)}
+    for clip in results.clips:
+        file = _OUTPUT / f'{study}_{clip}.png'
+        files[file] = image_bytes(file, contact_sheet(crops, [clip]))
+    make_folder(_OUTPUT)
+    write_outputs(files, sync=False)
+    print(f'\n{study_table(study, rows)}\nLook at the contact sheets in {_OUTPUT}.')
+
+
+def run(args: argparse.Namespace) -> None:
+    """Run the selected studies, and report their results."""
+    dists = METRICS['dists'].weights.load(weights=args.vgg_weights, device=args.device)
+    for study in STUDIES if args.study == 'all' else [args.study]:
+        report(study, run_sweep(study, args), dists)
+
+
+if __name__ == '__main__':
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument('study', nargs='?', choices=(*STUDIES, 'all'), default='all', help='default: all')
+    parser.add_argument('--only', nargs='+', metavar='CASE', help='run only these cases of one study')
+    parser.add_argument('--jobs', type=positive, default=1, help='number of parallel runs (default: 1)')
+    arguments = parse_flags(parser)
+    if arguments.only and arguments.study == 'all':
+        parser.error(f'--only selects cases of one study. Name the study first: {", ".join(STUDIES)}.')
+    sys.exit(exit_code_of(lambda: run(arguments)))

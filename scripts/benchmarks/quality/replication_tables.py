@@ -1,0 +1,102 @@
+"""Formats the scores of replication.py as relative changes, beside the paper's."""
+
+from collections.abc import Mapping, Sequence
+from statistics import fmean
+from typing import NamedTuple
+
+from runs import format_mean, markdown
+from tables import COLUMNS, Row, grouped
+
+START = 'Pretrained'
+
+
+class PaperScores(NamedTuple):
+    """A row of the paper's tables, for EDVR on Vid4."""
+
+    lpips: float
+    tof: float
+    psnr: float
+
+
+# Source: Tables 4, 6 and 7 of the paper. The keys are the cases of options/sweep/replication_tables.yml.
+PAPER = {
+    START: PaperScores(0.2354, 0.0545, 25.86),
+    'Full method': PaperScores(0.1581, 0.0568, 25.13),
+    'VGG16 loss': PaperScores(0.2272, 0.0568, 25.84),
+    'Adversarial and VGG16 losses': PaperScores(0.1730, 0.0615, 23.64),
+    'No content loss': PaperScores(0.2292, 0.0564, 25.80),
+    'No relation loss': PaperScores(0.1613, 0.0576, 25.16),
+    'No new fake': PaperScores(0.1876, 0.0589, 25.57),
+    'No initial phase of T': PaperScores(0.1597, 0.0578, 24.99),
+    'First layer only': PaperScores(0.2287, 0.0544, 25.81),
+    'Second layer only': PaperScores(0.2273, 0.0562, 25.68),
+    'Third layer only': PaperScores(0.1874, 0.0604, 25.39),
+    'Last layer only': PaperScores(0.1841, 0.0993, 24.36),
+    'Content loss times 100': PaperScores(0.1628, 0.0581, 24.72),
+    'Relation loss times 100': PaperScores(0.1611, 0.0576, 24.92),
+}
+_READINGS = {
+    'Separate statistics': ('per_sequence', 'per_sequence, no new fake'),
+    'Joint statistics': ('joint', 'joint, no new fake'),
+}
+_CHANGES = {'lpips': ('LPIPS (%) ↓', 0), 'psnr': ('PSNR (dB) ↑', 2), 'tof': ('Squared tOF (%) ↓', 0)}
+_ABSOLUTE = ('lpips', 'dists', 'psnr', 'tof', 'grid', 'mosaic', 'chroma_noise', 'color_drift')
+Scores = Mapping[str, float]
+
+
+def means_of(rows: Sequence[Row]) -> dict[str, dict[int, Scores]]:
+    """Average the clips of each run, and return the scores by method and seed."""
+    methods: dict[str, dict[int, Scores]] = {}
+    for (method, seed), clips in grouped(rows, 'method', 'seed').items():
+        methods.setdefault(method, {})[int(seed)] = {key: fmean(float(x[key]) for x in clips) for key in _ABSOLUTE}
+    return methods
+
+
+def change(key: str, before: Scores, after: Scores) -> float:
+    """Return the change of a score, in dB for PSNR and otherwise in percent."""
+    return after[key] - before[key] if key == 'psnr' else 100 * (after[key] / before[key] - 1)
+
+
+def _signed(key: str, before: Scores, after: Scores) -> str:
+    digits = _CHANGES[key][1]
+    return f'{round(change(key, before, after), digits) + 0.0:+.{digits}f}'  # adding zero turns -0 into 0
+
+
+def ablation_table(rows: Sequence[Row]) -> str:
+    """Format each method's change from the starting model, followed by the paper's change in parentheses."""
+    scores = {method: seeds[0] for method, seeds in means_of(rows).items()}
+    lines = []
+    for method in (each for each in PAPER if each in scores and each != START):
+        ours, papers = (scores[START], scores[method]), (PAPER[START]._asdict(), PAPER[method]._asdict())
+        cells = [f'{_signed(key, *ours)} ({_signed(key, *papers)})' for key in _CHANGES]
+        lines.append([method, *cells, f'{change("dists", *ours):+.0f}', f'{scores[method]["grid"]:.2f}'])
+    return markdown(['Method', *(name for name, _ in _CHANGES.values()), 'DISTS (%) ↓', COLUMNS['grid'][0]], lines)
+
+
+def reading_table(rows: Sequence[Row]) -> str:
+    """Format the effect of removing the new fake, paired by seed, with 95% Student intervals over the seeds."""
+    scores, papers = means_of(rows), (PAPER['Full method']._asdict(), PAPER['No new fake']._asdict())
+    lines = [['The paper', *(_signed(key, *papers) for key in _CHANGES)]]
+    for reading, cases in _READINGS.items():
+        with_fake, without = (scores.get(each, {}) for each in cases)
+        if pairs := [(with_fake[seed], without[seed]) for seed in with_fake if seed in without]:
+            effects = (format_mean([change(key, *each) for each in pairs], _CHANGES[key][1]) for key in _CHANGES)
+            lines.append([reading, *(each if each.startswith('-') else f'+{each}' for each in effects)])
+    return markdown(['Removing the new fake with', *(name for name, _ in _CHANGES.values())], lines)
+
+
+def absolute_table(rows: Sequence[Row]) -> str:
+    """Format the scores of each method, with 95% Student intervals if there are several seeds."""
+    columns = {key: COLUMNS[key] for key in _ABSOLUTE} | {'tof': ('Squared tOF ↓', 3)}
+    lines = [
+        [method, *(format_mean([each[key] for each in seeds.values()], digits) for key, (_, digits) in columns.items())]
+        for method, seeds in means_of(rows).items()
+    ]
+    return markdown(['Method', *(heading for heading, _ in columns.values())], lines)
+
+
+def study_table(study: str, rows: Sequence[Row]) -> str:
+    """Format the table of a study. Changes need the starting model's scores, so an unfinished study may lack them."""
+    if study == 'tables' and any(row['method'] == START for row in rows):
+        return ablation_table(rows)
+    return reading_table(rows) if study == 'readings' else absolute_table(rows)
