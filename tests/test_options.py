@@ -4,6 +4,7 @@ import re
 from pathlib import Path
 
 import pytest
+import yaml
 
 from dlvr_plugin import train as train_command
 from dlvr_plugin.options.loss_checks import find_drowned_losses
@@ -183,3 +184,11 @@ def test_index_has_a_status_and_a_purpose_for_every_option_file():
 def test_no_option_file_has_an_ineffective_option():
     files = {path.name: read_options(path) for path in OPTIONS.rglob('*.yml') if 'sweep' not in path.parts}
     assert {name: found for name, opt in files.items() if (found := list(find_drowned_losses(opt)))} == {}
+
+
+@pytest.mark.parametrize('path', sorted(OPTIONS.glob('train/*/*.yml')), ids=lambda path: path.stem)
+def test_files_with_a_loss_network_use_separate_statistics_and_less_color(path):
+    opt = yaml.safe_load(path.read_bytes())
+    section = opt['train'].get('discriminative_opt') or opt['train'].get('adversarial_opt') or {}
+    found = section.get('bn_statistics'), opt.get('network_t', {}).get('color_init_scale')
+    assert found == (('per_sequence', 0.2) if 'network_t' in opt and not section.get('edge_frames') else (None, None))

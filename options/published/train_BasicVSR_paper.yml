@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../schema.json
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Fine-tune the reconstruction layers of BasicSR's official BasicVSR (x4) with the method and schedule of section 4.1 of
 # the paper, on cached features. This is for CPUs. On a GPU, start from options/train/BasicVSR.
 # Cache each folder of training clips, and train T first:
 #   python scripts/benchmarks/quality/cache_basicvsr.py WEIGHTS CLIPS datasets/paper_clips_cache --restored
 #   python -m basicsr.train -opt options/published/train_BasicVSR_paper_T.yml --auto_resume
-# On a small EDVR, these settings draw a colored grid and tint textured areas. docs/train.md has the remedy.
+# This file has the default T. train_BasicVSR_zoo_replication.yml has the recommended settings.
 name: train_BasicVSR_paper
 imports: [options/published/basicvsr_cache.py]
 model_type: DiscriminativeSpaceModel

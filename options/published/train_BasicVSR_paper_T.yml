@@ -1,4 +1,5 @@
 # yaml-language-server: $schema=../schema.json
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # The first phase of train_BasicVSR_paper.yml: train only T, on the cached outputs of the official BasicVSR.
 name: train_BasicVSR_paper_T
 imports: [options/published/basicvsr_cache.py]

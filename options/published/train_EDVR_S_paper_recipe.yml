@@ -1,10 +1,8 @@
 # yaml-language-server: $schema=../schema.json
-# Fine-tune all layers of edvr-s-pixel with the loss and optimizer settings of the paper, as in
-# options/train/EDVR/train_EDVR_M_x4_SR_REDS4_DiscriminativeSpace.yml. The generator, the data and the batch are smaller,
-# and T's own phase has 20,000 iterations instead of 100,000.
+# Control: fine-tune all layers of edvr-s-pixel with the paper's losses and rate, but with the default loss network T.
+# It has joint batch statistics and PyTorch's initialization, and the result has a colored grid and a color cast.
+# train_EDVR_S_replication.yml has the settings that we recommend for the paper's method.
 # Run it with: python scripts/bundled_model/edvr_s/paper_losses.py recipe
-# On a small EDVR, these settings draw a colored grid and tint textured areas. To reduce both, set random_shift
-# to 16, and add to train: perceptual_opt: {type: AntialiasingLoss, loss_weight: 0.01}
 name: train_EDVR_S_paper_recipe
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel

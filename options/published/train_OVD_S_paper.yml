@@ -40,6 +40,7 @@ network_g:
 
 network_t:
   type: LossNetT
+  color_init_scale: 0.2  # not in the paper, which specifies no initialization; reduces colored artifacts
 
 path:
   pretrain_network_g: ovd-s-pixel
@@ -72,6 +73,7 @@ train:
     loss_weight: 3.0
     delta: 0.01
   discriminative_opt:
+    bn_statistics: per_sequence  # real and fake sequences are normalized separately; the default is joint
     random_shift: 16
 
 val:

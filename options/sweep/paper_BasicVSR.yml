@@ -1,6 +1,7 @@
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # The paper's method at the paper's schedule, with its adversarial baseline and the two ablations that concern video.
 # All cases start from BasicSR's official BasicVSR and the same trained T. scripts/benchmarks/quality/studies.py
-# on_video runs it.
+# on_video runs it. The shared T confounds the ablation of the fake sequence, which replication_tables.yml avoids.
 name: paper_BasicVSR
 base: options/published/train_BasicVSR_paper.yml
 seeds: [0]

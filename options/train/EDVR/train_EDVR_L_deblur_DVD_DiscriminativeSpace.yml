@@ -4,8 +4,7 @@
 # from the new data. docs/train.md describes a control.
 # Download the weights first: dlvr models --download edvr-l-deblur
 # This file has run only for a few iterations, with random weights and a small stand-in for the data.
-# In 4x super-resolution, these losses draw a colored grid and tint textured areas. docs/train.md has the remedy:
-# random_shift: 16, and AntialiasingLoss as perceptual_opt. It is untested for deblurring.
+# In 4x super-resolution, these losses draw a gray grid and strokes on dense textures. See docs/results.md.
 name: train_EDVR_L_deblur_DVD_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel
@@ -58,6 +57,7 @@ network_g:
 
 network_t:
   type: LossNetT
+  color_init_scale: 0.2  # not in the paper, which specifies no initialization; reduces colored artifacts
   norm: batch  # batch, frozen, or sync (synchronized across processes, GPU only)
 
 path:
@@ -97,7 +97,7 @@ train:
     radius: 1
     relation_distance: elementwise  # or mean
     fake: mixed  # or generated
-    bn_statistics: joint  # or per_sequence
+    bn_statistics: per_sequence  # real and fake sequences are normalized separately; the default is joint
     random_shift: 0  # as in the paper; 16 reduces grid artifacts
 
 val:

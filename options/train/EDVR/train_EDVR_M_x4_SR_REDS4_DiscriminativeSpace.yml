@@ -2,8 +2,7 @@
 # Fine-tune BasicSR's official EDVR-M (x4) with the paper's settings (section 4.1). scripts/reproduce_paper.py runs it.
 # Differences: REDS4 replaces the paper's test set, val_sharp, and the paper probably uses the larger EDVR-L.
 # This file has not been run at full size. docs/results.md compares smaller runs with the paper.
-# On a small EDVR, these settings draw a colored grid and tint textured areas. To reduce both, set random_shift
-# to 16, and add to train: perceptual_opt: {type: AntialiasingLoss, loss_weight: 0.01}
+# In 4x super-resolution, these losses draw a gray grid and strokes on dense textures. See docs/results.md.
 name: train_EDVR_M_x4_SR_REDS4_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel
@@ -62,6 +61,7 @@ network_g:
 
 network_t:
   type: LossNetT
+  color_init_scale: 0.2  # not in the paper, which specifies no initialization; reduces colored artifacts
   norm: batch  # batch, frozen, or sync (synchronized across processes, GPU only)
 
 path:
@@ -101,7 +101,7 @@ train:
     radius: 1
     relation_distance: elementwise  # or mean
     fake: mixed  # or generated
-    bn_statistics: joint  # or per_sequence
+    bn_statistics: per_sequence  # real and fake sequences are normalized separately; the default is joint
     random_shift: 0  # as in the paper; 16 reduces grid artifacts
 
 val:

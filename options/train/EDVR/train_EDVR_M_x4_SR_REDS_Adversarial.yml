@@ -60,6 +60,7 @@ network_g:
 
 network_t:
   type: LossNetT
+  color_init_scale: 0.2  # not in the paper, which specifies no initialization; reduces colored artifacts
   norm: batch  # batch, frozen, or sync (synchronized across processes, GPU only)
 
 path:
@@ -112,7 +113,7 @@ train:
     update_interval: 1
     update_threshold: ~  # or 0.4, as in TecoGAN-PyTorch, to pause T's updates when its margin reaches that value
     fake: mixed  # or generated, as in other video GANs (use num_frame: 7)
-    bn_statistics: joint  # or per_sequence
+    bn_statistics: per_sequence  # real and fake sequences are normalized separately; the default is joint
 
 val:
   val_freq: !!float 5e3

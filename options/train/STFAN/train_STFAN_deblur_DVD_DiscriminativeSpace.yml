@@ -45,6 +45,7 @@ network_g:
 
 network_t:
   type: LossNetT
+  color_init_scale: 0.2  # not in the paper, which specifies no initialization; reduces colored artifacts
   norm: batch  # batch, frozen, or sync (synchronized across processes, GPU only)
 
 path:
@@ -85,7 +86,7 @@ train:
     radius: 1
     relation_distance: elementwise  # or mean
     fake: mixed  # or generated
-    bn_statistics: joint  # or per_sequence
+    bn_statistics: per_sequence  # real and fake sequences are normalized separately; the default is joint
     random_shift: 16  # reduces grid artifacts; set to 0 to match the paper
 
 val:

@@ -43,6 +43,7 @@ network_g:
 
 network_t:
   type: LossNetT
+  color_init_scale: 0.2  # not in the paper, which specifies no initialization; reduces colored artifacts
 
 path:
   pretrain_network_g: experiments/pretrain_EDVR_small/models/net_g_latest.pth
@@ -81,6 +82,7 @@ train:
     net: squeeze
     weights: ~  # or a local file if the weights cannot be downloaded
   adversarial_opt:
+    bn_statistics: per_sequence  # real and fake sequences are normalized separately; the default is joint
     weight: !!float 5e-3
     gan_type: vanilla
     fake: mixed

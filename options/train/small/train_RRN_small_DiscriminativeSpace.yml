@@ -35,6 +35,7 @@ network_g:
 
 network_t:
   type: LossNetT
+  color_init_scale: 0.2  # not in the paper, which specifies no initialization; reduces colored artifacts
 
 path:
   pretrain_network_g: experiments/pretrain_RRN_small/models/net_g_latest.pth
@@ -68,6 +69,7 @@ train:
     loss_weight: 1.0
     delta: 0.01
   discriminative_opt:
+    bn_statistics: per_sequence  # real and fake sequences are normalized separately; the default is joint
     content_weight: 1.0
     relation_weight: 1.0
     layers: [1, 2, 3, 4]

@@ -72,7 +72,7 @@ train:
     delta: 0.01
     radius: 1
     random_shift: 16
-    edge_frames: true  # photos and first frames have no previous frame
+    edge_frames: true  # photos and first frames have no previous frame; requires joint statistics
   perceptual_opt:
     type: WarpingLoss
     loss_weight: 5.0
