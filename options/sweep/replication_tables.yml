@@ -19,19 +19,14 @@ cases:
   Pretrained:
     options: {train.init_t_iters: 1, train.total_iter: 1, train.ema_decay: 0}  # the generator is not updated
   Full method: {}
-  # The paper gives no weights for its two baselines. These are from train_EDVR_M_x4_SR_REDS_Adversarial.yml.
-  VGG16 loss:
+  VGG16 loss:  # with the weight of the adversarial baseline's VGG16 loss, and the same samples as the other cases
     options:
       train.init_t_iters: 0
       train.total_iter: 1500
       train.discriminative_opt: {content_weight: 0.0, relation_weight: 0.0}
-      train.perceptual_opt: &vgg {type: PerceptualLoss, vgg_type: vgg16, layer_weights: {conv5_3: 1}}
+      train.perceptual_opt: {type: PerceptualLoss, vgg_type: vgg16, layer_weights: {conv5_3: 1}}
   Adversarial and VGG16 losses:
-    options:
-      model_type: AdversarialModel
-      train.discriminative_opt: ~
-      train.adversarial_opt: {weight: !!float 5e-3, bn_statistics: per_sequence}
-      train.perceptual_opt: *vgg
+    base: options/published/train_BasicVSR_replication_adversarial.yml
   No content loss: {options: {train.discriminative_opt.content_weight: 0.0}}
   No relation loss: {options: {train.discriminative_opt.relation_weight: 0.0}}
   No new fake: {options: {train.discriminative_opt.fake: generated}}

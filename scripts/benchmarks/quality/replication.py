@@ -1,6 +1,6 @@
 """Repeat the paper's ablations on the reconstruction layers of the official BasicVSR, with dlvr sweep.
 
-Each study is a file options/sweep/replication_STUDY.yml:
+Each study is a file in options/sweep, such as replication_tables.yml:
 
 settings   chooses T's batch statistics and initial filters, on validation clips from DAVIS
 tables     the paper's Tables 4, 6 and 7, on all of Vid4
