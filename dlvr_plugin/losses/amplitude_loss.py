@@ -8,6 +8,7 @@ from torch import Tensor, nn
 
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.method._runtime.call_record import note_call
 
 _PATCH = 32  # patch size in pixels; patches overlap by half
 
@@ -54,6 +55,7 @@ class AmplitudeLoss(nn.Module):
         Raises:
             InvalidValueError: If the frames are smaller than 32x32 pixels.
         """
+        note_call(self)
         height, width = gt.shape[-2:]
         if min(height, width) < _PATCH:
             raise InvalidValueError(

@@ -9,6 +9,7 @@ from dlvr_plugin.core.declarations import Range, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.versions import autocast_disabled
 from dlvr_plugin.losses.target_windows import target_of
+from dlvr_plugin.method._runtime.call_record import note_call
 from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
 from dlvr_plugin.method._tensors.inputs import MIN_SIZE, as_clips, check_order
 from dlvr_plugin.method.paper.huber import Weight
@@ -65,6 +66,7 @@ class AntialiasingLoss(nn.Module):
         Raises:
             InvalidValueError: If the arguments are swapped, or their shapes differ or are not supported.
         """
+        note_call(self)
         check_order('AntialiasingLoss', output, gt)
         gt_shape = tuple(gt.shape)
         gt = target_of('AntialiasingLoss', output, gt)

@@ -9,6 +9,7 @@ from dlvr_plugin.core.declarations import NOT_EMPTY, Built, check_arguments
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.losses.loss_lookup import build_loss
 from dlvr_plugin.losses.target_windows import accepts_windows, target_of
+from dlvr_plugin.method._runtime.call_record import note_call
 from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
 from dlvr_plugin.method.paper.huber import Weight
 
@@ -71,6 +72,7 @@ class CombinedLoss(nn.Module):
         Raises:
             InvalidValueError: If a loss does not return scalars, or no loss returns a value.
         """
+        note_call(self)
         terms: list[Tensor | float] = []
         for index, (loss, weight) in enumerate(zip(self.losses, self.weights, strict=True)):
             result = loss(*_inputs_for(loss, inputs), **options)

@@ -11,6 +11,7 @@ from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built, FieldsOf, annotat
 from dlvr_plugin.core.errors import CheckpointError, InvalidTypeError, InvalidValueError
 from dlvr_plugin.losses.narrow_outputs import report_narrow_output
 from dlvr_plugin.losses.target_windows import around_center, is_window_of
+from dlvr_plugin.method._runtime.call_record import note_call
 from dlvr_plugin.method._tensors.inputs import check_order
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching, total_loss
 from dlvr_plugin.method.paper.huber import Weight
@@ -163,6 +164,7 @@ class DiscriminativeSpaceLoss(FrozenMatchingLoss):
         Raises:
             InvalidValueError: If the arguments are swapped, or a window has an even number of frames.
         """
+        note_call(self)
         content, relation = self._match(output, gt)
         if relation is None and self.matching.radius and not self.said_no_window:
             reason = self._describe_missing_window(gt)

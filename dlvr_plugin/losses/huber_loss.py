@@ -8,6 +8,7 @@ from dlvr_plugin.core.declarations import check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.losses.narrow_outputs import report_narrow_output
 from dlvr_plugin.losses.target_windows import target_of
+from dlvr_plugin.method._runtime.call_record import note_call
 from dlvr_plugin.method.paper.huber import Delta, Reduction, Weight, huber_loss
 
 
@@ -51,6 +52,7 @@ class HuberLoss(nn.Module):
                 target is broadcast, except over the frames of a clip. The output is broadcast only if it has as many
                 dimensions as the target, as a one-channel output has with gray ground truth in three channels.
         """
+        note_call(self)
         target = target_of('HuberLoss', pred, target)
         if not _is_unambiguous(_widened(pred, target), target):
             raise InvalidValueError(

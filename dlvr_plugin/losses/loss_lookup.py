@@ -2,7 +2,6 @@
 
 import sys
 from collections.abc import Mapping
-from contextlib import suppress
 from typing import Any
 
 from dlvr_plugin.core.basicsr_api import get_logger
@@ -27,21 +26,32 @@ def build_loss(section: Mapping[str, Any], key: str) -> Any:
     options = dict(section)
     if not isinstance(name := options.pop('type', None), str):
         raise InvalidValueError(f'{key} must have a type, such as {{type: L1Loss}}, got {dict(section)!r:.100}.')
-    loss = _find_loss(name, key)(**options)
+    loss = _require_loss(name, key)(**options)
     get_logger().info(f'Loss [{type(loss).__name__}] is created.')  # as BasicSR logs it
     return loss
 
 
-def _find_loss(name: str, key: str) -> Any:
-    if (registry := _fork_registry) is None:
-        from dlvr_plugin.core.registries import LOSS_REGISTRY  # imports BasicSR
-
-        registry = LOSS_REGISTRY
+def find_loss(name: str) -> Any:
+    """Return the loss class or function of a name, or None. Like BasicSR, also try the suffix ``_basicsr``."""
+    registry = _registry()
     # Forks without registries, such as NAFNet, look up their losses in this module.
     if name not in registry and (loss := getattr(sys.modules.get('basicsr.models.losses'), name, None)):
         return loss
-    with suppress(KeyError):
-        return registry.get(name)
+    return next((registry.get(each) for each in (name, f'{name}_basicsr') if each in registry), None)
+
+
+def _registry() -> Any:
+    if _fork_registry is not None:
+        return _fork_registry
+    from dlvr_plugin.core.registries import LOSS_REGISTRY  # imports BasicSR
+
+    return LOSS_REGISTRY
+
+
+def _require_loss(name: str, key: str) -> Any:
+    if loss := find_loss(name):
+        return loss
+    registry = _registry()
     names = sorted(getattr(registry, 'keys', list)())
     raise InvalidValueError(
         f'{key}.type must be a registered loss, got {name!r}.{nearest(name, names)} Register its class, or pass a '

@@ -8,6 +8,7 @@ from torch import Tensor
 from dlvr_plugin.core.declarations import NOT_EMPTY, NOT_NEGATIVE, POSITIVE, Built, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.losses.discriminative_space_loss import FrozenMatchingLoss
+from dlvr_plugin.method._runtime.call_record import note_call
 from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
 from dlvr_plugin.method.paper.feature_matching import RelationDistance
 from dlvr_plugin.method.paper.huber import Delta, Weight
@@ -58,6 +59,7 @@ class ContentMatchingLoss(FrozenMatchingLoss):
         Returns:
             A scalar tensor, which also unpacks as BasicSR's pair of a perceptual loss and a style loss.
         """
+        note_call(self)
         content, _ = self._match(output, gt, with_relation=False)
         return as_scalar_loss(self.loss_weight * content)
 
@@ -111,6 +113,7 @@ class RelationMatchingLoss(FrozenMatchingLoss):
         Raises:
             InvalidValueError: If ``gt`` has fewer than ``2 * radius + 1`` frames per sample.
         """
+        note_call(self)
         _, relation = self._match(output, gt)
         if relation is None:
             raise InvalidValueError(f'RelationMatchingLoss {self._describe_missing_window(gt)}')

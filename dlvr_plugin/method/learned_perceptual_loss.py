@@ -13,6 +13,7 @@ from torch import Tensor
 from dlvr_plugin.core.declarations import CHANNELS, NOT_EMPTY, NOT_NEGATIVE, POSITIVE, check_arguments, check_value
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.versions import autocast_disabled, uncompiled
+from dlvr_plugin.method._runtime.call_record import note_call
 from dlvr_plugin.method._runtime.hidden_state import SelfTrainingLoss
 from dlvr_plugin.method._runtime.input_monitor import InputMonitor, records_keywords
 from dlvr_plugin.method._runtime.loss_weight import LossWeight
@@ -256,6 +257,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         Raises:
             InvalidValueError: If the arguments are swapped, or their shapes differ or are not supported.
         """
+        note_call(self)
         # A backward pass and an optimizer step cannot be part of a compiled graph.
         return uncompiled(self._forward)(output, target, weight)
 

@@ -18,6 +18,7 @@ from dlvr_plugin.core.stop_request import StopRequest
 from dlvr_plugin.evaluation.validation import validate
 from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.training.determinism import chosen_algorithms
+from dlvr_plugin.training.loss_use import LossUse
 from dlvr_plugin.training.progress import Progress, init_wandb_logger
 from dlvr_plugin.training.protocols import GivenOptions
 from dlvr_plugin.training.resume import keep_option_file
@@ -88,24 +89,29 @@ class TrainingLoop:
         self.logger = get_root_logger()
         self.guards = training.guards
         self.guards.tb_logger, self.guards.stop_request = tb_logger, stop_request
+        self.loss_use = LossUse(self.model, training.loss_sections)
         self.progress = Progress(self.opt, self.position.current_iter, training.order.global_batch, tb_logger)
 
     def run(self) -> dict[str, Any] | None:
         """Run the training loop. Return None if it completes, or the training state to roll back to if it diverges."""
         try:
-            with self.progress, closing(self.training.batches) as batches:
-                while self.position.current_iter < self.training.total_iter:
-                    if self.guards.is_validation_due:
-                        self._validate()
-                    self._iterate(batches)
-                    self._log()
-                    if self.position.current_iter % self.opt['logger']['save_checkpoint_freq'] == 0:
-                        self._save()
-                    self.guards.stop_if_asked()
-            self._finish()
+            with self.loss_use:
+                self._train()
         except DivergenceError as error:
             return self._state_to_roll_back_to(error)
         return None
+
+    def _train(self) -> None:
+        with self.progress, closing(self.training.batches) as batches:
+            while self.position.current_iter < self.training.total_iter:
+                if self.guards.is_validation_due:
+                    self._validate()
+                self._iterate(batches)
+                self._log()
+                if self.position.current_iter % self.opt['logger']['save_checkpoint_freq'] == 0:
+                    self._save()
+                self.guards.stop_if_asked()
+        self._finish()
 
     def _state_to_roll_back_to(self, error: DivergenceError) -> dict[str, Any]:
         """Load the latest training state after a divergence, so that training can retry with a different data order.
@@ -149,6 +155,7 @@ class TrainingLoop:
                 self.model.feed_data(batch)
                 self.model.optimize_parameters(self.position.current_iter)
         self.progress.end_iteration()
+        self.loss_use.after_step(self.position.current_iter)
 
     def _log(self) -> None:
         if (done := self.position.current_iter) % self.opt['logger']['print_freq'] == 0:

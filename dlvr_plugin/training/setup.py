@@ -15,12 +15,13 @@ from dlvr_plugin.options.run_options import RunOptions
 from dlvr_plugin.training.first_step import take_first_step
 from dlvr_plugin.training.freezing import finish_freezing
 from dlvr_plugin.training.loaders import build_train_loader, build_val_loaders, prefetch
+from dlvr_plugin.training.loss_sections import find_loss_sections
+from dlvr_plugin.training.loss_use import LossUse
 from dlvr_plugin.training.position import Position
 from dlvr_plugin.training.progress import check_wandb
 from dlvr_plugin.training.protocols import GivenOptions, networks_of
 from dlvr_plugin.training.resume import check_random_state
 from dlvr_plugin.training.safeguards import Safeguards
-from dlvr_plugin.weights.held_losses import log_recipes
 from dlvr_plugin.weights.training_state import load_resume_state
 
 
@@ -86,13 +87,12 @@ class Training:
             )
         self._train_set = getattr(loader.dataset, 'dataset', None)
         self.val_loaders = val_loaders or build_val_loaders(opt, given)
+        self.loss_sections = find_loss_sections(opt)
         with naming_sections(given):
             self.model: Any = build_model(opt)  # a BasicSR model, which may also implement ``protocols``
             if not networks_of(self.model, 'g'):
                 raise InvalidValueError(f'model_type: {opt["model_type"]} does not define a generator (net_g).')
             finish_freezing(self.model)
-            if not state:
-                log_recipes(self.model)
             self.guards = guards = Safeguards(
                 self.model, options=options, given=given, position=self.position, order=self.order, state=state
             )
@@ -115,9 +115,14 @@ class Training:
                 self.val_loaders if self.opt.get('val') is not None else {},
                 train_set=self._train_set,
                 pairs=pairs,
-                trial_step=self._take_trial_step,
+                trial_step=self._try_losses if pairs == 'all' else self._take_trial_step,
                 naming=self._naming,
             )
+
+    def _try_losses(self) -> None:
+        """Also report unused losses. A real run waits for its real steps instead."""
+        with LossUse(self.model, self.loss_sections).trying(self.total_iter, self.model.start_warnings):
+            self._take_trial_step()
 
     def _take_trial_step(self) -> None:
         assert self.first_batch is not None

@@ -5,10 +5,10 @@ import re
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
-from functools import partial, reduce
-from operator import getitem
+from functools import partial
 from types import FunctionType, MethodType, ModuleType
 from typing import Any
+from weakref import WeakKeyDictionary
 
 from torch import Tensor, nn
 from torch.optim import Optimizer
@@ -25,6 +25,7 @@ LOSS_OPTIONS = {
 }
 """The key in ``train`` for each attribute in which a model stores a loss."""
 
+_CONFIGURED: WeakKeyDictionary[nn.Module, str | None] = WeakKeyDictionary()  # each recipe before a state was loaded
 _OF_PYTORCH = r'\(s\) in (loading )?state_dict'  # the heading of its error, and the lists of tensor names
 # These hold no losses, and some of them refer to most of the process.
 _LEAVES = (str, bytes, int, float, type, ModuleType, Tensor, Optimizer, Dataset, DataLoader, logging.Logger)
@@ -76,7 +77,7 @@ def restore_losses(model: Any, states: Mapping[str, Mapping[str, Tensor]]) -> No
     """Load the ``losses`` entry of a training state. A loss whose state is missing or does not fit keeps its new T."""
     logger = get_logger()
     for path, loss in learned_losses_of(model).items():
-        configured = getattr(loss, 'recipe', None)
+        _CONFIGURED.setdefault(loss, getattr(loss, 'recipe', None))
         if path not in states:
             logger.warning(f'The training state does not contain {_option_of(path)}, so its loss network T restarts.')
         else:
@@ -92,20 +93,22 @@ def restore_losses(model: Any, states: Mapping[str, Mapping[str, Tensor]]) -> No
                     f'{cause}{" " * bool(cause)}To keep the saved T, restore the earlier recipe, backbone, start, '
                     'num_channels and layers, and resume from this state under a new name.'
                 )
-        _log_recipe(model, path, loss, configured)
 
 
-def log_recipes(model: Any) -> None:
-    """Log the recipe of each self-training loss of a new run."""
+def log_recipes(model: Any, chosen: Mapping[str, tuple[str, Any] | None] | None = None) -> None:
+    """Log the recipes of the self-training losses whose paths are in ``chosen``, by default of all.
+
+    A value of ``chosen`` is the name and the section of the loss's option, or None if the loss has no option.
+    """
     for path, loss in learned_losses_of(model).items():
-        _log_recipe(model, path, loss, getattr(loss, 'recipe', None))
+        if chosen is None or path in chosen:
+            _log_recipe(model, path, loss, *(chosen or {}).get(path) or (_option_of(path), None))
 
 
-def _log_recipe(model: Any, path: str, loss: Any, configured: str | None) -> None:
-    """Log the recipe in use and the reason for it. ``configured`` is the recipe before a state was loaded."""
-    if configured is None:
+def _log_recipe(model: Any, path: str, loss: Any, option: str, section: Any) -> None:
+    """Log the recipe in use and the reason for it."""
+    if (configured := _CONFIGURED.get(loss, getattr(loss, 'recipe', None))) is None:
         return
-    section = _section_of(getattr(model, 'opt', None), path)
     if loss.recipe != configured:
         reason = (
             f'because the training state has it and no recipe is set. To switch and restart T, set recipe: {configured}'
@@ -120,7 +123,7 @@ def _log_recipe(model: Any, path: str, loss: Any, configured: str | None) -> Non
         reason = f'because {"layers" if section.get("layers") else "start: bundled"} selects it'
     else:
         reason = 'which is the default'
-    get_logger().info(f'{_option_of(path)} uses the {loss.recipe} recipe, {reason}.')
+    get_logger().info(f'{option} uses the {loss.recipe} recipe, {reason}.')
 
 
 def _option_of(path: str) -> str:
@@ -135,9 +138,3 @@ def _key_of(path: str) -> list[str | int]:
         return []
     inner = (int(part) if part.isdigit() else part for part in match[2].split('.')[1:])
     return ['train', LOSS_OPTIONS[match[1]], *inner]
-
-
-def _section_of(opt: Any, path: str) -> Any:
-    with suppress(LookupError, TypeError):
-        return reduce(getitem, key, opt) if (key := _key_of(path)) else None
-    return None

@@ -192,6 +192,36 @@ def test_fork_without_registries_warns_of_drowned_losses_and_ignored_options(old
     assert 'train.freeze_g has no effect' in output
 
 
+MODEL_WITHOUT_REGISTRIES = """
+import basicsr.losses, torch
+from basicsr.models.base_model import BaseModel
+from dlvr_plugin import losses
+
+class Model(BaseModel):
+    def __init__(self, opt):
+        super().__init__(opt)
+        self.cri_pix, self.cri_perceptual = (getattr(losses, each.pop('type'))() for each in opt['train'].values())
+
+    def optimize_parameters(self, current_iter, tb_logger):
+        self.cri_pix(torch.rand(1, 3, 8, 8, requires_grad=True), torch.rand(1, 3, 8, 8))
+
+train = {'pixel_opt': {'type': 'HuberLoss'}, 'perceptual_opt': {'type': 'AmplitudeLoss'}}
+model = Model({'is_train': True, 'train': train})
+for current_iter in (1, 2, 3):
+    model.optimize_parameters(current_iter, None)
+"""
+
+
+@pytest.mark.slow
+def test_fork_without_registries_reports_an_unused_loss(old_fork, python):
+    (old_fork / '__init__.py').touch()
+    (old_fork / 'models').mkdir()
+    (old_fork / 'models/base_model.py').write_text('class BaseModel:\n    def __init__(self, opt): self.opt = opt')
+    output = python('-c', MODEL_WITHOUT_REGISTRIES, path=[old_fork.parent], warm=False)
+    assert output.count('train.perceptual_opt (AmplitudeLoss) is not used') == 2
+    assert output.count('does call train.pixel_opt') == 2
+
+
 def test_fresh_checkout_of_basicsr_is_not_sent_to_pythonpath(old_fork, host_log):
     (old_fork / '__init__.py').write_text('from .version import __version__')
     _warn_of_hidden_fork(old_fork.parent)

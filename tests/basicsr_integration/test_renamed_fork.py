@@ -55,7 +55,7 @@ def test_documented_steps_train_and_resume_a_nested_t(fork, tmp_path, python):
         'datasets': {'train': {**pairs, **loader, 'io_backend': {'type': 'disk'}}},
         'train': {
             'optim_g': {'type': 'Adam', 'lr': 1e-3}, 'scheduler': {'type': 'MultiStepLR', 'milestones': [9]},
-            'pixel_opt': {'type': 'CombinedLoss', 'losses': losses},
+            'pixel_opt': {'type': 'CombinedLoss', 'losses': losses}, 'extra_opt': {'type': 'AmplitudeLoss'},
         },
         'logger': {'print_freq': 1, 'save_checkpoint_freq': 2, 'use_tb_logger': False},
     }  # fmt: skip
@@ -66,6 +66,7 @@ def test_documented_steps_train_and_resume_a_nested_t(fork, tmp_path, python):
         state = torch.load(tmp_path / f'experiments/run/training_states/{total}.state', weights_only=True)
         assert state['losses']['cri_pix.losses.1']['steps'] == total
     assert 'Resuming' in output
+    assert output.count(' is not used: ') == output.count('train.extra_opt (AmplitudeLoss) is not used') == 1
     assert 'LPIPSLoss from lbasicsr' in output
 
 

@@ -5,6 +5,7 @@ import sys
 from contextlib import suppress
 from typing import Any
 
+from dlvr_plugin.basicsr_integration.patches import unused_losses
 from dlvr_plugin.core.basicsr_api import from_basicsr, get_logger, is_missing, source_of
 from dlvr_plugin.options.capabilities import decide_capabilities
 from dlvr_plugin.options.loss_checks import warn_of_drowned_losses
@@ -12,7 +13,7 @@ from dlvr_plugin.options.loss_checks import warn_of_drowned_losses
 
 @functools.cache
 def install() -> None:
-    """Make every model warn about drowned losses and ignored options. Repeated calls have no effect."""
+    """Make every model warn about drowned or unused losses and ignored options. Repeated calls have no effect."""
     model = from_basicsr('models.base_model', 'BaseModel')
     if is_missing(model):
         return
@@ -26,6 +27,7 @@ def install() -> None:
         return result
 
     model.__init__ = initialize
+    unused_losses.install(model)
 
 
 def _warn(model: Any) -> None:

@@ -8,12 +8,14 @@ from contextlib import contextmanager
 from copy import deepcopy
 from typing import Any, get_origin
 
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InvalidValueError, UserError
+from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.registries import LOSS_REGISTRY, is_of_plugin
 from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.options.declare import section_of
-from dlvr_plugin.options.loss_checks import find_loop_arguments, outermost_loss
+from dlvr_plugin.options.loss_checks import find_loop_arguments
 from dlvr_plugin.options.loss_checks import warn_of_drowned_losses as warn_of_drowned_losses
 from dlvr_plugin.options.problems import dotted, sections_in, typed_sections
 from dlvr_plugin.weights.held_losses import modules_of
@@ -47,17 +49,19 @@ def _find_causes(train: Mapping[str, Any], error: str) -> Iterator[str]:
 
 
 def reject_misplaced_losses(opt: Mapping[str, Any], model: Any) -> None:
-    """Raise InvalidValueError if the model has ignored one of the plugin's losses, or cannot use it in its section."""
+    """Raise InvalidValueError if one of the plugin's losses is certain to be ignored, or to fail in its section.
+
+    Only known code is certain never to build a loss later. ``training.loss_use`` reports the other unused losses.
+    """
     if problem := next(find_loop_arguments(opt), None):
         raise InvalidValueError(f'{dotted(problem.key)} {problem.message}')
-    name, read = opt['model_type'], capabilities_of(opt).model_keys
+    name, is_known = opt['model_type'], capabilities_of(opt).has_safeguards and is_known_code(model)
     built = {type(each) for _, each in modules_of(model)}
     for path, section in typed_sections(opt):
         if section['type'] not in LOSS_REGISTRY or not is_of_plugin(loss := LOSS_REGISTRY.get(section['type'])):
             continue
-        key, parts = dotted(path), outermost_loss(opt, path)
-        is_read = len(parts) == 2 and parts[0] == 'train' and parts[1] in read  # it may be built later
-        if loss not in built and not is_read:
+        key = dotted(path)
+        if is_known and loss not in built:
             raise InvalidValueError(
                 f'{key}: {name} does not use this {loss.__name__}. Move it to train.pixel_opt or train.perceptual_opt.'
             )
@@ -68,5 +72,10 @@ def reject_misplaced_losses(opt: Mapping[str, Any], model: Any) -> None:
             )
     used = getattr(getattr(model, 'options', None), 'section', None)
     for key, wanted in (('discriminative_opt', 'DiscriminativeSpaceModel'), ('adversarial_opt', 'AdversarialModel')):
-        if (key in opt or (key in opt['train'] and key != used)) and key not in read:
-            raise InvalidValueError(f'{key} has no effect. It belongs in the train section of model_type: {wanted}.')
+        if key in opt or (key in opt['train'] and key != used):
+            advice = f'It belongs in the train section of model_type: {wanted}.'
+            if is_known:
+                raise InvalidValueError(f'{key} has no effect. {advice}')
+            section = opt.get(key) or opt['train'].get(key)
+            if not (isinstance(section, Mapping) and 'type' in section):  # only a custom model's section has a type
+                get_logger().warning(f'dlvr_plugin does not apply {key} to {name}. {advice}')

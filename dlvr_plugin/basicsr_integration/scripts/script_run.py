@@ -16,7 +16,7 @@ from weakref import WeakKeyDictionary
 
 from dlvr_plugin.basicsr_integration.bug_fixes import bug_fixes, fix_bugs
 from dlvr_plugin.basicsr_integration.patch import log_skipped
-from dlvr_plugin.basicsr_integration.patches import loss_states, speedups
+from dlvr_plugin.basicsr_integration.patches import loss_states, speedups, unused_losses
 from dlvr_plugin.basicsr_integration.scripts.command_line import (
     TolerantOptions,
     adapt_argument,
@@ -67,8 +67,9 @@ from dlvr_plugin.options.output_paths import resolve_output_paths
 from dlvr_plugin.training.determinism import chosen_algorithms
 from dlvr_plugin.training.finite_tensors import FiniteTensors
 from dlvr_plugin.training.freezing import finish_freezing
+from dlvr_plugin.training.loss_sections import find_loss_sections
 from dlvr_plugin.training.progress import init_wandb_logger
-from dlvr_plugin.weights.held_losses import log_recipes
+from dlvr_plugin.weights.held_losses import learned_losses_of
 from dlvr_plugin.weights.training_state import remove_old_states
 
 _STOCK_TRAINING_LOOP = stock_hash('train_pipeline')
@@ -179,12 +180,14 @@ def _build_plain_model(build: Callable[..., Any], opt: dict[str, Any]) -> Any:
         warn_of_drowned_losses(opt)
         if not (uses_plugin(opt) or capabilities_of(opt).loop_options):
             get_logger().info('dlvr_plugin: this option file does not use the plugin, so the safeguards are off.')
+    sections = find_loss_sections(opt) if opt['is_train'] else []
     with explaining_loss_options(opt):
         model = build(opt)
     loss_states.install(type(model))  # in case the model overrides saving or resuming
     finish_freezing(model)
-    if opt['is_train'] and not opt['path'].get('resume_state'):
-        log_recipes(model)
+    has_t = hasattr(model, 'perceptual_calls') or learned_losses_of(model)
+    if opt['is_train'] and (has_t or any(each.is_of_plugin for each in sections)):
+        unused_losses.watch_losses(model, sections)
     return model
 
 
