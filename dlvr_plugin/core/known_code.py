@@ -19,8 +19,8 @@ from torch.utils.data import Dataset
 from dlvr_plugin.core.stock_definitions import STOCK_DEFINITIONS
 from dlvr_plugin.core.syntax import hash_syntax
 
-# What BasicSR's and the plugin's own classes are built from.
-_LIBRARIES = {*sys.stdlib_module_names, 'torch', 'torchvision', 'numpy', 'scipy', 'tqdm', 'spandrel'}
+# What the classes of BasicSR, the plugin and spandrel are built from.
+_LIBRARIES = {*sys.stdlib_module_names, 'torch', 'torchvision', 'numpy', 'scipy', 'tqdm', 'spandrel', 'einops'}
 _COMPILERS = ('torch._dynamo', 'torch.jit', 'torch.fx', 'torch.export')  # their objects run other code
 
 
@@ -55,7 +55,7 @@ def _parts_of(thing: Any) -> list[Any] | None:
         return [thing.__func__, *[thing.__self__] * isinstance(thing.__self__, nn.Module)]
     held = list(getattr(thing, '__dict__', {}).values())
     if isinstance(thing, functools.partial):
-        held += [thing.func, *thing.args]
+        held += [thing.func, *thing.args, *thing.keywords.values()]
     for each in tuple(held):  # submodules and hooks are stored in dicts
         held += each.values() if isinstance(each, dict) else each if isinstance(each, (list, tuple)) else ()
     parts = (each for each in held if callable(each) or isinstance(each, Dataset))

@@ -2,6 +2,7 @@
 
 import importlib.util
 import sys
+from functools import partial
 from pathlib import Path
 
 import basicsr
@@ -45,6 +46,7 @@ def test_registered_classes_of_basicsr_and_the_plugin_are_known():
         lambda net: net.conv_last.register_forward_hook(lambda *_: None),
         lambda net: net.register_forward_pre_hook(lambda *_: None),
         lambda net: setattr(net, 'forward', lambda x: x),
+        lambda net: setattr(net, 'lrelu_of', partial(max, key=lambda x: x)),
         lambda net: setattr(net, '__class__', type('MSRResNet', (MSRResNet,), {'__module__': MSRResNet.__module__})),
         lambda net: setattr(net, 'lrelu', torch.jit.trace(nn.ReLU(), torch.ones(1))),
         pytest.param(lambda net: setattr(net, 'body', torch.compile(net.body)), marks=pytest.mark.slow),
@@ -83,6 +85,12 @@ def test_replaced_method_or_helper_makes_a_class_unknown(monkeypatch):
     monkeypatch.setattr(SRModel, 'test', lambda self: None)
     monkeypatch.setattr(paired_image_dataset, 'augment', lambda images, *_: images)
     assert (is_known_code(SRModel), is_known_code(paired_image_dataset.PairedImageDataset)) == (False, False)
+
+
+@pytest.mark.extended
+@pytest.mark.filterwarnings('ignore:torch.meshgrid')
+def test_spandrel_network_with_layers_of_einops_is_known():
+    assert is_known_code(pytest.importorskip('spandrel.architectures.OmniSR').OmniSR(res_num=1))
 
 
 def test_wrapper_of_a_custom_dataset_is_unknown():
