@@ -130,7 +130,7 @@ def try_validation(model: BaseModel, dataloader: DataLoader, *, may_run_anything
 
     Datasets that return whole clips are truncated to a few frames. The check skips whole-clip metrics and models that
     have a custom validation loop. If the model, a generator or the dataset is a user's code, which may keep a state,
-    only the options are checked, unless ``may_run_anything`` is set.
+    only the options are checked, and a user's metric is never computed, unless ``may_run_anything`` is set.
 
     Raises:
         DataError: If a frame cannot be read or a metric cannot be computed.
@@ -144,7 +144,7 @@ def try_validation(model: BaseModel, dataloader: DataLoader, *, may_run_anything
                     f'{", ".join(run.omitted)} cannot be applied. To evaluate whole sequences, use ClipTestDataset.'
                 )
             if may_run_anything or _runs_known_code(model, dataloader.dataset):
-                run.measure_one()
+                run.measure_one(may_run_anything=may_run_anything)
 
 
 def _runs_known_code(model: BaseModel, dataset: Any) -> bool:
@@ -275,8 +275,10 @@ class _Run:
             values, images = _gather(values, images)
         return values, images, self._saved
 
-    def measure_one(self) -> None:
+    def measure_one(self, *, may_run_anything: bool) -> None:
         """Evaluate the first non-skipped frame (or frame pair, for temporal metrics) as a sanity check."""
+        if not may_run_anything:  # a user's metric may accumulate its frames, and always runs on the CPU's threads
+            self._on_cpu = [each for each in self._on_cpu if is_known_code(each.spec.measure)]
         skipped = self.options.skip_frames
         spec = spec_of(self.opt.get('network_g'))
         clips: Any = self.dataset

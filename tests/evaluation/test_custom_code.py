@@ -75,7 +75,7 @@ def test_trial_runs_only_known_code(opt, monkeypatch, custom):
     part = {'network': model.net_g, 'layer': model.net_g.lrelu, 'dataset': loader.dataset, 'model': model}.get(custom)
     if part is not None:
         part.__class__ = type('Custom', (type(part),), {})
-    monkeypatch.setattr(validation._Run, 'measure_one', lambda run: trials.append(run))
+    monkeypatch.setattr(validation._Run, 'measure_one', lambda run, **__: trials.append(run))
     try_validation(model, loader)
     assert len(trials) == (custom == 'nothing')
     try_validation(model, loader, may_run_anything=True)

@@ -12,6 +12,7 @@ from basicsr.data.video_test_dataset import VideoTestDataset
 from basicsr.models import build_model
 from basicsr.models.sr_model import SRModel
 from basicsr.utils import options
+from basicsr.utils.registry import METRIC_REGISTRY
 
 from dlvr_plugin.basicsr_integration.scripts import script_run
 from dlvr_plugin.core.errors import InvalidValueError
@@ -49,6 +50,15 @@ def test_edited_class_is_called_only_for_steps_and_validation_frames(pipeline, r
     calls = edit(owner, name)
     pipeline(included_file('stock', real_data))
     assert len(calls) == expected
+
+
+@pytest.mark.parametrize('kind', ['test', 'mixed'])
+def test_custom_metric_is_computed_once_per_frame(entry_point, real_data, monkeypatch, kind):
+    calls = []
+    monkeypatch.setitem(METRIC_REGISTRY._obj_map, 'count', lambda img, img2: calls.append(img) or len(calls))
+    changes = {'val.metrics': {'count': {'type': 'count'}}, 'val.skip_frames': 0}
+    assert entry_point(included_file(kind, real_data, changes)) == 0
+    assert len(calls) == 7
 
 
 def test_edited_training_set_is_read_only_for_the_steps(pipeline, real_data, monkeypatch, edit):
