@@ -16,7 +16,8 @@ from dlvr_plugin.core.errors import InvalidValueError, UserError, with_causes
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.evaluation.start.network_fit import describe_output, explain_by_spec, explain_failure
-from dlvr_plugin.losses.target_windows import is_window_of
+from dlvr_plugin.losses.combined_loss import CombinedLoss
+from dlvr_plugin.losses.target_windows import accepts_windows, is_window_of
 from dlvr_plugin.method._runtime.scalar_loss import ScalarLoss
 from dlvr_plugin.options.problems import value_at
 from dlvr_plugin.weights.held_losses import LOSS_OPTIONS
@@ -47,19 +48,21 @@ def explaining_step_errors(model: BaseModel) -> Iterator[dict[str, Any]]:
             raise InvalidValueError(problem) from error
         raise
     else:
-        # With a batch of two, BasicSR unpacks per-sample values as the perceptual loss and the style loss.
-        value, logged = results.get('perceptual_opt'), vars(model).get('log_dict') or {}
-        is_unreduced = getattr(vars(model).get('cri_perceptual'), 'reduction', None) == 'none'
-        if (
-            is_unreduced
-            and torch.is_tensor(value)
-            and {'l_style', 'l_g_style'}.intersection(logged)
-            and is_known_code(model)
-        ):
+        if _has_unpacked_samples(model, results.get('perceptual_opt')):
             raise InvalidValueError(_NOT_SCALAR.format('perceptual_opt'))
     finally:
         for handle in handles:
             handle.remove()
+
+
+def _has_unpacked_samples(model: BaseModel, value: Any) -> bool:
+    """Return True if a model has taken the values of a batch of two for a perceptual loss and a style loss."""
+    with suppress(Exception):  # a user's log may have any form
+        if model.cri_perceptual.reduction == 'none' and torch.is_tensor(value):
+            (style,) = (each for key, each in model.log_dict.items() if key in ('l_style', 'l_g_style'))
+            # A user's model may reduce the values itself, and log a style loss of its own.
+            return is_known_code(model) or math.isclose(style, value[1].mean().item(), rel_tol=1e-6)
+    return False
 
 
 def _explain_step(model: BaseModel, results: Mapping[str, Any], error: Exception) -> str | None:
@@ -105,7 +108,7 @@ def explain_misfit(model: Any, error: Exception, section: str = 'train', *, has_
 
 def describe_failed_network(model: Any, error: Exception, section: str = 'train') -> str | None:
     """Return the options to check if the generator or the discriminator has rejected a shape, or None."""
-    part = _failed_part(model, error)[:5]  # without _ema
+    part = _failed_part(model, error).removesuffix('_ema')
     given = vars(model).get({'net_g': 'lq', 'net_d': 'gt'}.get(part, ''))
     is_shape_error = isinstance(error, (AssertionError, RuntimeError, ValueError)) and _ABOUT_SHAPES.search(str(error))
     if not (_are_frames(given) and is_shape_error) or isinstance(error, UserError) or is_out_of_memory(error):
@@ -116,7 +119,16 @@ def describe_failed_network(model: Any, error: Exception, section: str = 'train'
     return (
         f'{key} ({model.opt[key].get("type")}) failed on a batch of shape {tuple(given.shape)} from '
         f'datasets.{section}. Check that {sizes} and the channels fit the options of {key}. The error was: {error}'
+        f'{_place_in_custom_module(error)}'
     )
+
+
+def _place_in_custom_module(error: Exception) -> str:
+    """Return the line at which a user's module has failed, which may have a bug that no option can fix."""
+    for frame, line in reversed([*traceback.walk_tb(error.__traceback__)]):
+        if isinstance(module := frame.f_locals.get('self'), nn.Module) and not is_known_code(type(module)):
+            return f'\nIt was raised in {type(module).__name__}, at {frame.f_code.co_filename}:{line}.'
+    return ''
 
 
 def _are_frames(value: Any) -> TypeGuard[torch.Tensor]:
@@ -201,10 +213,8 @@ def explain_shapes(model: BaseModel) -> str | None:
     losses = {name: loss for name, loss in _losses_of(model).items() if name != 'gan_opt'}
     has_time_axis = output.shape[1:-3] == (1,)
     if losses and (is_window_of(output, gt) or has_time_axis):
-        others = (
-            _describe_broadcast(name, loss, output, gt) for name, loss in losses.items() if not _accepts_windows(loss)
-        )
-        return next(others, None)
+        name = next((name for name, loss in losses.items() if not accepts_windows(loss)), None)
+        return name and _describe_broadcast(name, losses[name], output, gt)
     if output.dim() == gt.dim():  # a custom model may select the frames itself
         return None
     frames, names = ('the center frame', 'middle') if output.dim() == 4 else ('all frames', 'all')
@@ -228,7 +238,7 @@ def report_broadcasts(
 
     def check(name: str, loss: nn.Module, inputs: tuple[Any, ...], result: Any) -> None:
         handles[name].remove()
-        if len(inputs) < 2 or not all(map(_are_frames, inputs[:2])) or _accepts_windows(loss):
+        if len(inputs) < 2 or not all(map(_are_frames, inputs[:2])) or accepts_windows(loss):
             return
         output, gt = inputs[:2]
         sides = list(zip(output.shape[::-1], gt.shape[::-1], strict=False))
@@ -239,8 +249,9 @@ def report_broadcasts(
             if compared > min(output.numel(), gt.numel()):
                 (report_other or report)(_describe_broadcast(name, loss, output, gt))
 
-    for name, loss in _losses_of(model).items():
-        handles[name] = loss.register_forward_hook(partial(check, name))
+    for outer in _losses_of(model).items():
+        for name, loss in _with_nested(*outer):
+            handles[name] = loss.register_forward_hook(partial(check, name))
 
 
 def _losses_of(model: BaseModel) -> dict[str, nn.Module]:
@@ -248,10 +259,12 @@ def _losses_of(model: BaseModel) -> dict[str, nn.Module]:
     return {name: loss for name, loss in found.items() if not isinstance(loss, torch.jit.ScriptModule)}  # no hooks
 
 
-def _accepts_windows(loss: nn.Module) -> bool:
-    """Return the loss's ``accepts_windows``. A subclass with its own ``forward`` does not inherit it."""
-    owner = next(each for each in (loss, *type(loss).__mro__) if {'accepts_windows', 'forward'} & vars(each).keys())
-    return bool(vars(owner).get('accepts_windows'))
+def _with_nested(name: str, loss: nn.Module) -> Iterator[tuple[str, nn.Module]]:
+    """Yield a loss, and the losses inside it if it is a ``CombinedLoss``, each with its option."""
+    yield name, loss
+    for index, each in enumerate(loss.losses if isinstance(loss, CombinedLoss) else ()):
+        if not isinstance(each, torch.jit.ScriptModule):
+            yield from _with_nested(f'{name}.losses[{index}]', each)
 
 
 def _describe_broadcast(name: str, loss: nn.Module, output: torch.Tensor, gt: torch.Tensor) -> str:

@@ -1,5 +1,6 @@
 """Tests that a failed step is traced to the part that cannot process clips."""
 
+import inspect
 from types import SimpleNamespace
 
 import pytest
@@ -7,7 +8,8 @@ import torch
 from torch import nn
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.evaluation.start.step_errors import explaining_step_errors
+from dlvr_plugin.evaluation.start.step_errors import explaining_step_errors, report_broadcasts
+from dlvr_plugin.losses import CombinedLoss
 
 
 @pytest.mark.parametrize(
@@ -32,3 +34,41 @@ def test_advice_for_a_single_image_network_names_only_missing_options():
         explaining_step_errors(model),
     ):
         nn.Conv2d(3, 3, 1)(model.lq)
+
+
+class Faulty(nn.Module):
+    def forward(self, frames):
+        return frames + frames[:, :2]
+
+
+def test_failure_in_a_custom_network_names_its_line():
+    model = SimpleNamespace(lq=torch.zeros(1, 3, 8, 8), net_g=nn.Sequential(Faulty()), opt={'network_g': {}})
+    with pytest.raises(InvalidValueError) as caught, explaining_step_errors(model):
+        model.net_g(model.lq)
+    assert f'Faulty, at {__file__}:{inspect.getsourcelines(Faulty.forward)[1] + 1}' in str(caught.value)
+
+
+def test_failure_in_another_network_is_not_blamed_on_the_discriminator():
+    model = SimpleNamespace(gt=torch.zeros(1, 3, 8, 8), net_degrade=Faulty(), opt={'network_d': {}})
+    with pytest.raises(RuntimeError), explaining_step_errors(model):
+        model.net_degrade(model.gt)
+
+
+@pytest.mark.filterwarnings('ignore:Using a target size')
+@pytest.mark.parametrize(('shape', 'count'), [((2, 1, 8, 8), 1), ((2, 3, 8, 8), 0)])
+def test_broadcast_inside_a_combined_loss_is_reported_once(shape, count):
+    model, found = SimpleNamespace(cri_pix=CombinedLoss(losses=[CombinedLoss(losses=[nn.L1Loss()])])), []
+    report_broadcasts(model, found.append)
+    for _ in range(2):
+        model.cri_pix(torch.zeros(shape), torch.ones(2, 5, 3, 8, 8))
+    assert [each.partition(' gets')[0] for each in found] == ['train.pixel_opt.losses[0].losses[0]: L1Loss'] * count
+
+
+def test_model_may_reduce_per_sample_values_and_log_its_own_style_loss():
+    model = type('Own', (), {})()
+    model.cri_perceptual = nn.L1Loss(reduction='none')
+    with explaining_step_errors(model):
+        values = model.cri_perceptual(torch.tensor([1.0, 2.0]), torch.zeros(2))
+        model.log_dict = {'l_percep': values.mean().item(), 'l_style': 0.5}
+    with pytest.raises(InvalidValueError, match='reduction'), explaining_step_errors(model):
+        model.log_dict['l_percep'], model.log_dict['l_style'] = model.cri_perceptual(values, torch.zeros(2)).tolist()
