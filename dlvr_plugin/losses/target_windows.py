@@ -7,6 +7,10 @@ from dlvr_plugin.core.errors import InvalidValueError
 
 def accepts_windows(loss: nn.Module) -> bool:
     """Return the loss's ``accepts_windows``. A subclass with its own ``forward`` does not inherit it."""
+    # torch.compile and the parallel wrappers have their own forward, which passes the inputs on unchanged.
+    is_parallel = isinstance(loss, (nn.DataParallel, nn.parallel.DistributedDataParallel))
+    if (inner := loss._modules.get('module' if is_parallel else '_orig_mod')) is not None:
+        return accepts_windows(inner)
     owner = next(each for each in (loss, *type(loss).__mro__) if {'accepts_windows', 'forward'} & vars(each).keys())
     return bool(vars(owner).get('accepts_windows'))
 

@@ -123,3 +123,17 @@ def test_losses_of_a_fork_without_registries_are_found(monkeypatch):
 def test_invalid_losses_are_rejected(options, error, message):
     with pytest.raises(error, match=message):
         CombinedLoss(**options)(*pair())
+
+
+@pytest.mark.parametrize(
+    'wrap',
+    [torch.nn.DataParallel, pytest.param(lambda loss: torch.compile(loss, backend='eager'), marks=pytest.mark.slow)],
+)
+def test_wrapped_loss_still_gets_the_window(wrap):
+    class WindowSum(torch.nn.Module):
+        accepts_windows = True
+
+        def forward(self, output, gt):
+            return gt.sum()
+
+    assert CombinedLoss(losses=[wrap(WindowSum())])(torch.ones(1, 1, 1, 1), torch.ones(1, 3, 1, 1, 1)) == 3
