@@ -30,6 +30,10 @@ class InvalidValueError(UserError, ValueError):
     """Raised when an argument or option is out of range or conflicts with another setting."""
 
 
+class FailedStepError(InvalidValueError, RuntimeError):
+    """Raised when options cause a step to fail. A training script can still catch it as PyTorch's RuntimeError."""
+
+
 class InvalidTypeError(UserError, TypeError):
     """Raised when an argument or option has the wrong type."""
 

@@ -13,7 +13,7 @@ from functools import partial
 from typing import Any, Literal
 
 from dlvr_plugin.core.basicsr_api import get_logger
-from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
+from dlvr_plugin.core.errors import CheckpointError, FailedStepError
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.random_state import random_states_kept
 from dlvr_plugin.core.wrappers import Function, wrap
@@ -198,7 +198,7 @@ def _explaining_validation(model: Any, loaders: Mapping[str, Any], loader: Any, 
             problem = problem or explain_misfit(model, error, section, has_output=has_output)
             problem = problem or describe_failed_network(model, error, section)
         if problem:
-            raise InvalidValueError(problem) from error
+            raise FailedStepError(problem) from error
         raise
 
 

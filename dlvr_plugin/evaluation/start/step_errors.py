@@ -12,7 +12,7 @@ import torch
 from basicsr.models.base_model import BaseModel
 from torch import nn
 
-from dlvr_plugin.core.errors import InvalidValueError, UserError, with_causes
+from dlvr_plugin.core.errors import FailedStepError, InvalidValueError, UserError, with_causes
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.evaluation.start.network_fit import describe_output, explain_by_spec, explain_failure
@@ -45,7 +45,7 @@ def explaining_step_errors(model: BaseModel) -> Iterator[dict[str, Any]]:
         yield results
     except Exception as error:
         if problem := _explain_step(model, results, error):
-            raise InvalidValueError(problem) from error
+            raise FailedStepError(problem) from error
         raise
     else:
         if _has_unpacked_samples(model, results.get('perceptual_opt')):

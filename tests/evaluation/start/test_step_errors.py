@@ -46,12 +46,14 @@ def test_failure_in_a_custom_network_names_its_line():
     with pytest.raises(InvalidValueError) as caught, explaining_step_errors(model):
         model.net_g(model.lq)
     assert f'Faulty, at {__file__}:{inspect.getsourcelines(Faulty.forward)[1] + 1}' in str(caught.value)
+    assert isinstance(caught.value, RuntimeError)  # a user's loop may skip such a batch
 
 
 def test_failure_in_another_network_is_not_blamed_on_the_discriminator():
     model = SimpleNamespace(gt=torch.zeros(1, 3, 8, 8), net_degrade=Faulty(), opt={'network_d': {}})
-    with pytest.raises(RuntimeError), explaining_step_errors(model):
+    with pytest.raises(RuntimeError) as caught, explaining_step_errors(model):
         model.net_degrade(model.gt)
+    assert not isinstance(caught.value, InvalidValueError)
 
 
 @pytest.mark.filterwarnings('ignore:Using a target size')
