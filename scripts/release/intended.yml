@@ -20,8 +20,6 @@ differences:
       - options/train/small/train_RRN_*_DiscriminativeSpace.yml
       - options/train/small/train_STFAN_*_DiscriminativeSpace.yml
       - options/train/small/train_TecoGAN_*_DiscriminativeSpace.yml
-      - options/published/train_BasicVSR_paper.yml
-      - options/published/train_BasicVSR_paper_T.yml
       - options/published/train_OVD_S_paper.yml
     kinds: [scores, weights]
     changelog: separate batch statistics

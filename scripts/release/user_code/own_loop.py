@@ -6,7 +6,7 @@ from typing import Any
 from basicsr.data import build_dataloader, build_dataset
 from basicsr.models import build_model
 from basicsr.models.sr_model import SRModel
-from basicsr.utils import get_root_logger, make_exp_dirs
+from basicsr.utils import get_root_logger, make_exp_dirs, set_random_seed
 from basicsr.utils.options import parse_options
 from basicsr.utils.registry import MODEL_REGISTRY
 
@@ -31,6 +31,7 @@ def main() -> None:
         for key, each in opt['datasets'].items()
     }
     model, step = build_model(opt=opt), 0
+    set_random_seed(0)  # a loss network's initial weights consume random numbers, as docs/basicsr.md lists
     for batches in zip(loaders['train_1'], loaders['train_2'], strict=True):
         for batch in batches:
             step += 1
