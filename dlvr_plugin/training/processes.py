@@ -1,5 +1,6 @@
 """Collective operations for distributed training. All processes must call these functions together."""
 
+import functools
 import logging
 import os
 from pathlib import Path
@@ -65,8 +66,13 @@ def _check_same_run(name: str) -> None:
     advice = 'Give each job its own MASTER_PORT.'
     if len({name for name, _ in runs}) > 1 and len({job for _, job in runs if job}) > 1:
         raise InvalidValueError(f'Processes of different jobs have connected to each other: {found}. {advice}')
-    if dist.get_rank() == 0:  # the first call of get_root_logger must be left to the script
-        logging.getLogger('basicsr').warning(f'The processes may belong to different jobs: {found}. {advice}')
+    if dist.get_rank() == 0:
+        _warn_once(f'The processes may belong to different jobs: {found}. {advice}')
+
+
+@functools.cache
+def _warn_once(message: str) -> None:
+    logging.getLogger('basicsr').warning(message)  # the first call of get_root_logger must be left to the script
 
 
 def check_unused_parameters(model: Any, start_iter: int, total_iter: int) -> None:

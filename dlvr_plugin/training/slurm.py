@@ -95,8 +95,12 @@ def _serve(address: str, port: int, step: str) -> dist.Store:
     except RuntimeError as error:
         if 'address already in use' not in str(error).lower():
             raise
-        raise _port_in_use(address, port) from error
-    store.set(_STEP_KEY, step)
+        if os.environ.get('TORCHELASTIC_USE_AGENT_STORE') != 'True':
+            raise _port_in_use(address, port) from error
+        # torchrun serves this port. Recent versions of PyTorch connect to its store without an error.
+        store = dist.TCPStore(address, port, timeout=timedelta(seconds=_WRONG_SECONDS), wait_for_workers=False)
+    if store.compare_set(_STEP_KEY, '', step) != step.encode():  # sets the key only if it is missing
+        raise _port_in_use(address, port)
     return store
 
 
@@ -116,21 +120,38 @@ def _connect(address: str, port: int, step: str) -> dist.Store:
 def _wait_for_port(address: str, port: int) -> None:
     """Wait long while the node refuses the connection, because its task may be late, but not while it is silent."""
     start = answered = time.monotonic()
-    while True:
-        try:
-            socket.create_connection((address, port), timeout=_WRONG_SECONDS).close()
-            return
-        except OSError as error:
-            if error.errno == errno.ECONNREFUSED:
-                answered = time.monotonic()
-            elif time.monotonic() - answered > 2 * _WRONG_SECONDS:  # one lost connection proves nothing
-                raise InvalidValueError(
-                    f'Cannot reach port {port} on {address}, the first node of this job ({error}). Set '
-                    'dist_params.port to a port that is open between the nodes.'
-                ) from error
+    while errors := _connection_errors(address, port):
+        if any(error.errno == errno.ECONNREFUSED for error in errors):
+            answered = time.monotonic()
+        elif time.monotonic() - answered > 2 * _WRONG_SECONDS:  # one lost connection proves nothing
+            raise InvalidValueError(
+                f'Cannot reach port {port} on {address}, the first node of this job ({errors[0]}). Set '
+                'dist_params.port to a port that is open between the nodes.'
+            ) from errors[0]
         if time.monotonic() - start > _LATE_SECONDS:
             raise InvalidValueError(f'Task 0 has not opened port {port} on {address}. Check its output for an error.')
         time.sleep(_POLL_SECONDS)
+
+
+def _connection_errors(address: str, port: int) -> list[OSError]:
+    """Return the error of each of a node's addresses, or nothing if one of them accepts the connection.
+
+    ``socket.create_connection`` raises only the last error, which is often that of an unusable IPv6 address.
+    """
+    try:
+        targets = socket.getaddrinfo(address, port, type=socket.SOCK_STREAM)
+    except OSError as error:
+        return [error]
+    errors = []
+    for family, kind, protocol, _, target in targets:
+        try:
+            with socket.socket(family, kind, protocol) as probe:
+                probe.settimeout(_WRONG_SECONDS)
+                probe.connect(target)
+            return []
+        except OSError as error:
+            errors.append(error)
+    return errors
 
 
 def _wait_for_tasks(store: dist.Store, world_size: int) -> None:

@@ -113,6 +113,39 @@ def test_late_task_is_awaited(launch, monkeypatch, port, late):
         assert early.result().get('key') == b'value'
 
 
+def test_late_first_task_is_awaited_if_its_node_also_has_an_unusable_address(launch, monkeypatch, port):
+    resolve, no_such_family = socket.getaddrinfo, 255  # like IPv6 on a node without it
+
+    def two_addresses(*args, **kwargs):
+        found = resolve(*args, **kwargs)
+        return [*found, (no_such_family, *found[0][1:])]
+
+    monkeypatch.setattr(socket, 'getaddrinfo', two_addresses)
+    monkeypatch.setattr(slurm, '_LATE_SECONDS', 5 * slurm._WRONG_SECONDS)
+    with pytest.raises(InvalidValueError, match='Task 0 has not opened'):
+        launch(TASK, port=port)
+
+
+@pytest.mark.parametrize('ignores_busy_port', [False, True], ids=['PyTorch 2.6', 'installed PyTorch'])
+def test_first_task_uses_the_store_of_its_torchrun_but_not_of_another_job(launch, monkeypatch, port, ignores_busy_port):
+    agent, build = dist.TCPStore(HERE, port, is_master=True, wait_for_workers=False), dist.TCPStore
+
+    def strict_store(*args, is_master=False, **kwargs):
+        if is_master:
+            raise RuntimeError('The server socket has failed to listen: address already in use')
+        return build(*args, **kwargs)
+
+    if not ignores_busy_port:
+        monkeypatch.setattr(dist, 'TCPStore', strict_store)
+    task = BATCH | {'SLURM_NTASKS': '1', 'MASTER_PORT': str(port), 'TORCHELASTIC_USE_AGENT_STORE': 'True'}
+    for _ in range(2):  # an elastic restart
+        launch(task)
+    step = agent.get(slurm._STEP_KEY)
+    with pytest.raises(InvalidValueError, match='another job'):
+        launch(task | {'SLURM_JOB_ID': '8'})
+    assert agent.get(slurm._STEP_KEY) == step
+
+
 @pytest.mark.parametrize('name', ['SLURM_JOB_ID', 'SLURM_STEP_ID', 'SLURM_RESTART_COUNT', 'SLURM_CLUSTER_NAME'])
 def test_task_never_joins_another_job(launch, port, name):
     launch(TASK | {'SLURM_PROCID': '0', 'SLURM_NTASKS': '1'}, port=port)
@@ -146,7 +179,7 @@ def test_first_task_reports_a_port_in_use(launch):
 
 @pytest.mark.parametrize('error', [TimeoutError('timed out'), OSError(errno.EHOSTUNREACH, 'No route to host')])
 def test_unreachable_node_is_reported(launch, monkeypatch, error):
-    monkeypatch.setattr(socket, 'create_connection', Mock(side_effect=error))
+    monkeypatch.setattr(socket.socket, 'connect', Mock(side_effect=error))
     with pytest.raises(InvalidValueError, match=f'Cannot reach port 123 on {HERE}'):
         launch(TASK, port=123)
 
@@ -199,8 +232,9 @@ def test_torchrun_processes_of_another_job_are_detected(monkeypatch, host_log, o
         with pytest.raises(InvalidValueError, match='a in job 7.*b in job 8.*MASTER_PORT'):
             processes.check_same_start(0, 'experiments/a')
     else:
-        processes.check_same_start(0, 'experiments/a')
-        assert any('MASTER_PORT' in line for line in host_log) == (outcome == 'warning')
+        for _ in range(2):  # as under BasicSR's script
+            processes.check_same_start(0, 'experiments/a')
+        assert sum('MASTER_PORT' in line for line in host_log) == (outcome == 'warning')
 
 
 @pytest.mark.parametrize(
