@@ -5,13 +5,14 @@ iteration from which the run was resumed.
 """
 
 import multiprocessing
+import os
 import signal
 import sys
 from collections.abc import Callable, Generator, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from functools import partial
-from typing import Any
+from typing import Any, cast
 
 import numpy as np
 import torch
@@ -249,10 +250,16 @@ def starting_workers(loader: Any) -> Iterator[None]:
         yield
         return
     protect_resource_tracker()  # starting it later would unblock SIGINT and SIGTERM
+    others = set(multiprocessing.active_children())
     blocked = signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
     try:
         yield
     finally:
+        # BasicSR discards its first workers, and PyTorch terminates those that are still importing. With SIGTERM
+        # blocked, they would survive and print a traceback. Persistent workers must exit with 0, so they are left out.
+        if _start_method(loader) == 'spawn' and not loader.persistent_workers:
+            for worker in set(multiprocessing.active_children()) - others:
+                vars(worker)['terminate'] = partial(os.kill, cast(int, worker.pid), signal.SIGKILL)
         signal.pthread_sigmask(signal.SIG_SETMASK, blocked)
 
 
@@ -308,5 +315,7 @@ def _build_loader(opt: Mapping[str, Any], dataset: Any, options: Mapping[str, An
 
 def _start_worker(host_worker_init: Callable[[int], None] | None, worker_id: int) -> None:
     ignore_stop_signals()
+    if sys.platform == 'linux':  # the dataset's own handlers and subprocesses must not inherit starting_workers' mask
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, set(STOP_SIGNALS) - {signal.SIGTERM})
     if host_worker_init is not None:
         host_worker_init(worker_id)

@@ -8,10 +8,11 @@ from unittest.mock import Mock
 
 import pytest
 from basicsr.data.prefetch_dataloader import CPUPrefetcher
+from torch.utils.data import DataLoader
 
 from dlvr_plugin.training import loaders
 from tests.helpers import tiny_options
-from tests.training.runs import finish, start
+from tests.training.runs import TIMEOUT, finish, start
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(sys.platform != 'linux', reason='needs inherited signal masks')]
 
@@ -58,3 +59,27 @@ def test_starting_worker_survives_a_stop_signal(clip_root, tmp_path, entry, is_p
 @pytest.mark.parametrize('entry', ['script', 'dlvr'])
 def test_worker_that_a_stop_signal_kills_is_no_failure(clip_root, tmp_path, entry):
     assert 'Stopped' in run(tiny_options(clip_root), tmp_path, entry, lose_the_starting_worker)
+
+
+def blocked_signals(_):
+    return signal.pthread_sigmask(signal.SIG_BLOCK, [])
+
+
+def test_started_worker_blocks_only_sigterm():
+    loader = DataLoader([0], num_workers=1, collate_fn=blocked_signals, multiprocessing_context='fork')
+    with loaders.starting_workers(loaders.protect_workers(loader)):
+        batches = iter(loader)
+    assert list(batches) == [{signal.SIGTERM}]
+
+
+def test_discarded_worker_that_is_still_importing_ends_silently(monkeypatch, capfd):
+    monkeypatch.setattr('torch.utils.data._utils.MP_STATUS_CHECK_INTERVAL', 0.01)  # the wait before terminate()
+    monkeypatch.setattr(multiprocessing, 'get_start_method', lambda allow_none=False: 'spawn')
+    loader = loaders.protect_workers(DataLoader([0], num_workers=1, multiprocessing_context='spawn'))
+    with loaders.starting_workers(loader):
+        batches = iter(loader)
+    (worker,) = batches._workers
+    del batches
+    worker.join(TIMEOUT)
+    assert 'Traceback' not in capfd.readouterr().err
+    assert worker.exitcode < 0
