@@ -182,7 +182,7 @@ class _Planner:
         training = ChangedOptions(
             self._base(base, key if self._at(key) else ('base',)), f'{document.name}, {case!r}', folders, seed
         )
-        self._kept.keep_loss_network(training)
+        self._kept.keep_loss_network(case, training)
         for into, at in changes:
             value = self._at(at)
             if into:

@@ -12,6 +12,7 @@ from dlvr_plugin.weights.training_state import states_in
 # The values of train.ema_decay that the included files had up to version 0.9, each with its replacements.
 _REPLACED_DECAYS = {0.998: (0.9, 0.92, 0.933, 0.96, 0.9857), 0.99: (0.846, 0.867, 0.9), 0.98: (0.2,)}
 _DECAY, _COLOR = ('train', 'ema_decay'), ('network_t', 'color_init_scale')
+_TYPE = ('network_t', 'type')
 _SECTIONS_OF_T = ('discriminative_opt', 'adversarial_opt')
 
 
@@ -39,20 +40,32 @@ class KeptSettings:
                 f'comparable. To use {new}, rename the sweep.'
             )
 
-    def keep_loss_network(self, base: ChangedOptions) -> None:
+    def keep_loss_network(self, case: str, base: ChangedOptions) -> None:
         """Restore T's initialization and batch statistics in a base file, before the sweep's overrides are applied.
 
-        The included files changed both settings together, so a sweep without ``color_init_scale`` predates the change.
+        The included files changed both settings together, so a run without ``color_init_scale`` predates the change.
+        A recorded case keeps its own settings, and a new case gets those of the sweep's first run with T.
         """
-        with_t = [options for _, options in self._runs if options.get('network_t')]
-        if not with_t or base.find(_COLOR) is None or any(value_at(each, _COLOR) is not None for each in with_t):
+        with_t = [(name, each) for name, each in self._runs if value_at(each, _TYPE) == 'LossNetT']
+        earlier = [each for _, each in with_t if value_at(each, _COLOR) is None]
+        if not earlier or base.find(_COLOR) is None:
             return
-        base.remove(_COLOR)
-        kept = ["T's default initialization"]
+        is_new = all(name != case for name, _ in self._runs)
+        recorded = with_t[0][1] if is_new else self._options_of(case)[0]
+        if is_new and recorded not in earlier:
+            return
+        kept = []
+        if value_at(recorded, _COLOR) is None:
+            base.remove(_COLOR)
+            kept.append("T's default initialization")
         for key in (('train', section, 'bn_statistics') for section in _SECTIONS_OF_T):
-            if base.find(key) == 'per_sequence' and any(value_at(each, key) != 'per_sequence' for each in with_t):
+            # A new case must not inherit the first run's override, so it asks all earlier runs.
+            values = [value_at(each, key) for each in (earlier if is_new else [recorded])]
+            if base.find(key) == 'per_sequence' and any(each != 'per_sequence' for each in values):
                 base.set(key, 'joint', self._place)
                 kept.append('bn_statistics: joint')
+        if not kept:
+            return
         log_once(
             f'Keeping {" and ".join(kept)}, with which this sweep has started, so that its runs stay comparable. To '
             'use the settings of the base file, rename the sweep.'

@@ -159,3 +159,24 @@ def test_started_sweep_rejects_another_initialization_of_t(plan_of):
     start(earlier)
     with pytest.raises(ValueError, match=r'color_init_scale: 0.5 -> 0.2'):
         join_recorded(plan_of(path).sweep)
+
+
+def test_sweep_of_an_earlier_release_still_resumes_with_a_case_that_tries_the_new_settings(plan_of, tmp_path):
+    text = (REPOSITORY / 'options/sweep/table6_small.yml').read_text('utf-8')
+    (path := tmp_path / 'sweep.yml').write_text(text, 'utf-8')
+    earlier = plan_of(path).sweep
+    for options in with_t(earlier):
+        del options['network_t']['color_init_scale'], options['train']['discriminative_opt']['bn_statistics']
+    start(earlier)
+    added = {
+        'Gray': ('{network_t.color_init_scale: 0.2}', ('joint', 0.2)),
+        'Separate': ('{train.discriminative_opt.bn_statistics: per_sequence}', ('per_sequence', 1)),
+        'Plain': ('{}', ('joint', 1)),
+    }
+    for name, (overrides, expected) in added.items():
+        text = text.replace('\ncases:\n', f'\ncases:\n  {name}: {{options: {overrides}}}\n')
+        path.write_text(text, 'utf-8')
+        for _ in range(2):  # the first resume records the new case
+            write_sweep(resumed := join_recorded(plan_of(path).sweep))
+            found = {case.name: settings_of_t(case.runs[0].options) for case in resumed.cases}
+            assert (found[name], found['All']) == (expected, ('joint', 1))
