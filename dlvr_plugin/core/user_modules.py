@@ -23,7 +23,11 @@ from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.names import nearest
 
 ENTRY_POINT_GROUP = 'dlvr_plugin.classes'
-_REGISTRY_WRAPPERS = ('dlvr_plugin.core.registries', 'dlvr_plugin.basicsr_integration.patches.name_conflicts')
+_REGISTRY_WRAPPERS = (
+    'dlvr_plugin.core.registries',
+    'dlvr_plugin.core.wrappers',
+    'dlvr_plugin.basicsr_integration.patches.name_conflicts',
+)
 _MOST_FRAMES = 8  # the maximum number of traceback frames to show
 
 

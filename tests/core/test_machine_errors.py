@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 import torch
 
-from dlvr_plugin.basicsr_integration.scripts import script_run
+from dlvr_plugin.basicsr_integration.scripts import script_errors
 from dlvr_plugin.core import system
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import InvalidValueError
@@ -40,7 +40,7 @@ def test_commands_and_basicsr_scripts_report_the_fix(text, fix, host_log, monkey
     misattributed.__cause__ = error
     assert exit_code_of(Mock(side_effect=error)) == exit_code_of(Mock(side_effect=misattributed)) == 1
     monkeypatch.setattr(sys, 'excepthook', sys.__excepthook__)
-    script_run._shorten_user_errors()
+    script_errors.shorten_user_errors()
     sys.excepthook(RuntimeError, error, None)
     assert [fix in message and 'bug' not in message for message in host_log] == [True] * 3
     with pytest.raises(InvalidValueError) as caught, naming_sections(Mock()):
