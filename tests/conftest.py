@@ -183,3 +183,11 @@ def host_log():
     yield messages
     logger.removeHandler(handler)
     logger.setLevel(level)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport():
+    """Escape file names that are not UTF-8 in the captured log, because a worker could not send them."""
+    report = yield
+    report.sections = [(name, text.encode(errors='backslashreplace').decode()) for name, text in report.sections]
+    return report
