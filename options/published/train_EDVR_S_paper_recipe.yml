@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
 # Control: fine-tune all layers of edvr-s-pixel with the paper's losses and rate, but with the default loss network T.
-# It has joint batch statistics and PyTorch's initialization, and the result has a colored grid and a color cast.
+# It has joint batch statistics and PyTorch's initialization, and the result has a colored grid.
 # train_EDVR_S_replication.yml has the settings that we recommend for the paper's method.
 # Run it with: python scripts/bundled_model/edvr_s/paper_losses.py recipe
 name: train_EDVR_S_paper_recipe

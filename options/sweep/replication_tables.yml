@@ -19,7 +19,7 @@ cases:
   Pretrained:
     options: {train.init_t_iters: 1, train.total_iter: 1, train.ema_decay: 0}  # the generator is not updated
   Full method: {}
-  VGG16 loss:  # with the weight of the adversarial baseline's VGG16 loss, and the same samples as the other cases
+  VGG16 loss:  # with the weight of the adversarial baseline's VGG16 loss
     options:
       train.init_t_iters: 0
       train.total_iter: 1500
