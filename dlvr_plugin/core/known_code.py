@@ -31,7 +31,8 @@ def is_known_code(thing: object) -> bool:
     An instance includes the functions and datasets in its attributes. An ``nn.Module`` also includes its submodules
     and hooks, and is unknown if it is compiled. The networks and losses of a BasicSR model are not part of the model.
 
-    >>> is_known_code(nn.Sequential(nn.ReLU())), is_known_code(nn.Sequential(type('Own', (nn.ReLU,), {})()))
+    >>> own = type('OwnReLU', (nn.ReLU,), {'__module__': 'my_project'})
+    >>> is_known_code(nn.Sequential(nn.ReLU())), is_known_code(nn.Sequential(own()))
     (True, False)
     """
     pending, seen = [thing], {}
