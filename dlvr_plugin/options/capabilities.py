@@ -38,7 +38,6 @@ class Capabilities:
     Attributes:
         model_classes: The model's class and its base classes, except for the plugin's.
         own_validation: The classes among them with a custom validation loop.
-        model_keys: The option keys that these classes read.
         loop_options: The values of the loop options that are set and that the plugin must apply, by dotted key.
         left_to_fork: The dotted keys of the plugin's options that the script or the model reads itself.
         has_safeguards: Whether the loop is the plugin's or BasicSR's unmodified one.
@@ -48,7 +47,6 @@ class Capabilities:
 
     model_classes: frozenset[type]
     own_validation: frozenset[type]
-    model_keys: frozenset[str]
     loop_options: Mapping[str, Any]
     left_to_fork: tuple[str, ...]
     has_safeguards: bool = True
@@ -99,7 +97,6 @@ def decide_capabilities(
     return Capabilities(
         model_classes=classes,
         own_validation=frozenset(filter(_has_own_validation, classes)),
-        model_keys=model_keys,
         loop_options=applied,
         left_to_fork=tuple(left),
     )
