@@ -8,7 +8,7 @@ from torch import Tensor, nn
 from dlvr_plugin.core.declarations import NOT_EMPTY, Built, check_arguments
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.losses.loss_lookup import build_loss
-from dlvr_plugin.losses.target_windows import accepts_windows, target_of
+from dlvr_plugin.losses.target_windows import accepts_windows, find_frame_keys, target_of
 from dlvr_plugin.method._runtime.call_record import note_call
 from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
 from dlvr_plugin.method.paper.huber import Weight
@@ -64,7 +64,8 @@ class CombinedLoss(nn.Module):
                 ground truth is a window (B, T, C, H, W) for each restored frame, a loss gets only the center frame,
                 unless its ``accepts_windows`` is True. BasicSR's ``PerceptualLoss``, and any loss whose
                 ``accepts_clips`` is False, gets clips as a batch of frames.
-            **options: Passed to every loss, such as the ``weight`` of a mask.
+            **options: Passed to every loss, such as the ``weight`` of a mask. Ground truth that is passed as
+                ``target`` or ``gt`` is treated as in ``inputs``.
 
         Returns:
             A scalar tensor, which also unpacks as BasicSR's pair of a perceptual loss and a style loss.
@@ -75,7 +76,8 @@ class CombinedLoss(nn.Module):
         note_call(self)
         terms: list[Tensor | float] = []
         for index, (loss, weight) in enumerate(zip(self.losses, self.weights, strict=True)):
-            result = loss(*_inputs_for(loss, inputs), **options)
+            given = _arguments_for(loss, {**dict(enumerate(inputs)), **options})
+            result = loss(*[given[place] for place in range(len(inputs))], **{name: given[name] for name in options})
             for value in result if isinstance(result, (tuple, list)) else (result,):
                 if isinstance(value, Tensor) and value.numel() == 1:
                     terms.append(weight * value.reshape(()))
@@ -111,15 +113,23 @@ def _as_module(entry: Any, key: str) -> nn.Module:
         raise InvalidTypeError(
             f'{key} must be a section such as {{type: L1Loss}}, or a loss object such as L1Loss(), got {entry!r:.100}.'
         )
+    owner = getattr(loss, '__self__', None)
+    if isinstance(owner, nn.Module) and loss in (owner.forward, owner.__call__):
+        return owner  # only a submodule is saved and moved to the device
     return loss if isinstance(loss, nn.Module) else _Function(loss)
 
 
-def _inputs_for(loss: nn.Module, inputs: tuple[Any, ...]) -> tuple[Any, ...]:
+def _arguments_for(loss: nn.Module, given: dict[Any, Any]) -> dict[Any, Any]:
     """Select the center of a window and split clips, if the loss cannot. Other inputs, as of a GAN loss, stay."""
-    if len(inputs) < 2 or not all(isinstance(each, Tensor) for each in inputs[:2]) or accepts_windows(loss):
-        return inputs
-    inputs = (inputs[0], target_of('CombinedLoss', inputs[0], inputs[1]), *inputs[2:])
+    if not (keys := find_frame_keys(given)) or accepts_windows(loss):
+        return given
+    output, gt = keys
+    given = {**given, gt: target_of('CombinedLoss', given[output], given[gt])}
     is_vgg = any(each.__name__ == 'PerceptualLoss' for each in type(loss).__mro__)  # each fork has its own copy
     if getattr(loss, 'accepts_clips', not is_vgg):
-        return inputs
-    return tuple(each.flatten(0, 1) if isinstance(each, Tensor) and each.dim() == 5 else each for each in inputs)
+        return given
+    return {key: each.flatten(0, 1) if _is_clip(each) else each for key, each in given.items()}
+
+
+def _is_clip(value: Any) -> bool:
+    return isinstance(value, Tensor) and value.dim() == 5

@@ -1,8 +1,24 @@
 """Lets a loss compare one restored frame with a ground-truth window (B, T, C, H, W), without broadcasting."""
 
+from collections.abc import Mapping
+from typing import Any
+
 from torch import Tensor, nn
 
 from dlvr_plugin.core.errors import InvalidValueError
+
+# The position and the usual names of a loss's first two arguments.
+_FRAME_KEYS = ((0, 'pred', 'output', 'input', 'x'), (1, 'target', 'gt', 'y'))
+
+
+def find_frame_keys(arguments: Mapping[Any, Any]) -> list[int | str]:
+    """Return the keys of the output and the ground truth among a call's arguments, or [] unless both are tensors.
+
+    >>> find_frame_keys({0: Tensor(), 'weight': Tensor(), 'target': Tensor()}), find_frame_keys({0: Tensor(), 1: True})
+    ([0, 'target'], [])
+    """
+    keys = [key for names in _FRAME_KEYS for key in [name for name in names if name in arguments][:1]]
+    return keys if len(keys) == 2 and all(isinstance(arguments[key], Tensor) for key in keys) else []
 
 
 def accepts_windows(loss: nn.Module) -> bool:

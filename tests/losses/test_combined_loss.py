@@ -137,3 +137,23 @@ def test_wrapped_loss_still_gets_the_window(wrap):
             return gt.sum()
 
     assert CombinedLoss(losses=[wrap(WindowSum())])(torch.ones(1, 1, 1, 1), torch.ones(1, 3, 1, 1, 1)) == 3
+
+
+def test_window_passed_by_keyword_is_reduced_to_its_center():
+    output, window = torch.rand(3, 3, 4, 4), torch.rand(3, 3, 3, 4, 4)
+    combined, expected = CombinedLoss(losses=[L1]), (output - window[:, 1]).abs().mean()
+    assert combined(output, target=window) == combined(target=window, pred=output) == expected
+
+
+def test_clips_passed_by_keyword_are_split():
+    def of_frames(x, gt, weight):
+        return torch.tensor(float(x.dim() + gt.dim() + weight.dim()))
+
+    of_frames.accepts_clips, clip = False, torch.rand(2, 3, 3, 4, 4)
+    assert CombinedLoss(losses=[of_frames])(clip, weight=clip, gt=clip) == 12
+
+
+@pytest.mark.parametrize('method', ['forward', '__call__'])
+def test_bound_method_keeps_t_in_the_state_dict(method):
+    combined = CombinedLoss(losses=[getattr(LearnedPerceptualLoss(recipe='texture'), method)])
+    assert step(combined, *pair())['losses.0.steps'] == 1
