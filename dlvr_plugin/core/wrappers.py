@@ -3,6 +3,7 @@
 import functools
 import inspect
 from collections.abc import Callable
+from types import MethodType
 from typing import Any
 
 Function = Callable[..., Any]
@@ -14,7 +15,8 @@ def wrap(original: Function, around: Function) -> Function:
     """Return a function with the name and signature of ``original`` that calls ``around(original, ...)``.
 
     The positional-only parameters of ``around`` receive the first arguments, even if the caller passes them under the
-    names that ``original`` gives them. If the call has fewer, ``original`` is called directly.
+    names that ``original`` gives them. If the call has fewer, ``original`` is called directly. The wrapper of a bound
+    method is a bound method, so a deep copy of its object runs its own, unwrapped method.
 
     >>> def scale(value, factor=2):
     ...     return value * factor
@@ -33,12 +35,32 @@ def wrap(original: Function, around: Function) -> Function:
         first = [*args, *[kwargs.pop(name) for name in missing]]
         return around(original, *first, **kwargs)
 
-    return wrapper
+    return _bound_like(original, wrapper) if isinstance(original, MethodType) else wrapper
+
+
+def _bound_like(original: MethodType, wrapper: Function) -> Function:
+    """``deepcopy`` binds a method to the copy, but keeps a function, which would still act on the first object."""
+
+    @functools.wraps(original.__func__)
+    def method(self: Any, /, *args: Any, **kwargs: Any) -> Any:
+        return wrapper(*args, **kwargs) if self is original.__self__ else original.__func__(self, *args, **kwargs)
+
+    return MethodType(method, original.__self__)
 
 
 def positional_names(function: Function) -> list[str]:
     """Return the names of the parameters that a function accepts by position."""
     return [each.name for each in _parameters_of(function) if each.kind in _POSITIONAL]
+
+
+def name_arguments(function: Function, args: tuple[Any, ...]) -> dict[str, Any]:
+    """Return the positional arguments of a call by name. Those that ``*args`` receives are named by their position.
+
+    >>> name_arguments(lambda a, *others: None, (5, 6))
+    {'a': 5, '1': 6}
+    """
+    names = dict(enumerate(positional_names(function)))
+    return {names.get(index, str(index)): each for index, each in enumerate(args)}
 
 
 def with_arguments(function: Function, args: tuple[Any, ...], kwargs: dict[str, Any], **values: Any) -> Function:
@@ -47,8 +69,7 @@ def with_arguments(function: Function, args: tuple[Any, ...], kwargs: dict[str, 
     >>> with_arguments(lambda a, b, c: (a, b, c), (1, 2), {'c': 3}, b=0, c=0, d=0)()
     (1, 0, 0)
     """
-    names = dict(enumerate(positional_names(function)))
-    changed = [values.get(names.get(index, ''), each) for index, each in enumerate(args)]
+    changed = [values.get(name, each) for name, each in name_arguments(function, args).items()]
     return functools.partial(function, *changed, **{name: values.get(name, each) for name, each in kwargs.items()})
 
 

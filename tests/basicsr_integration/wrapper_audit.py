@@ -144,10 +144,21 @@ def compare(variables):
         if old is None and not inspect.ismodule(owner) and inspect.isfunction(method := getattr(type(owner), name, 0)):
             old = method.__get__(owner)
             if is_wrapper(new) and hasattr(new, '__wrapped__'):  # PyTorch's schedulers also replace a method
-                old = inspect.unwrap(new, stop=lambda each: inspect.ismethod(each) or not is_wrapper(each))
+                old = new
+                while (
+                    is_wrapper(inner := unbound(old)) and hasattr(inner, '__wrapped__') and not inspect.ismethod(inner)
+                ):
+                    old = inner.__wrapped__
         if old is not None and new is not old and is_wrapper(new):
             found.add(f'{label}.{name}')
             faults.update(f'{label}.{name} {each}' for each in find_faults(old, new))
+
+
+def unbound(function):
+    """Return the wrapper inside a method that ``wrap`` has bound, or any other function as it is."""
+    if inspect.ismethod(function) and function.__code__.co_name == 'method' and is_wrapper(function):
+        return inspect.getclosurevars(function).nonlocals['wrapper']
+    return function
 
 
 def find_faults(old, new):
@@ -155,7 +166,7 @@ def find_faults(old, new):
     if (actual := inspect.signature(new)) != expected:
         yield f'has the signature {actual} instead of {expected}'
     names = [name for name, each in expected.parameters.items() if each.kind is each.POSITIONAL_OR_KEYWORD]
-    while is_wrapper(new) and hasattr(new, '__wrapped__'):  # functools.wraps hides the true signature
+    while is_wrapper(new := unbound(new)) and hasattr(new, '__wrapped__'):  # functools.wraps hides the true signature
         closure = inspect.getclosurevars(new).nonlocals if inspect.isfunction(new) else {}
         function, count = closure.get('around', new), closure.get('count', 0)
         first = [old] * ('around' in closure)

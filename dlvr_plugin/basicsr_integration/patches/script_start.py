@@ -5,7 +5,6 @@ Programs that merely import BasicSR therefore get no bug fixes and keep their be
 
 import atexit
 import functools
-import inspect
 import os
 import sys
 import warnings
@@ -16,7 +15,7 @@ from typing import Any
 from dlvr_plugin.basicsr_integration.patch import replace_everywhere
 from dlvr_plugin.core.basicsr_api import from_basicsr, is_missing
 from dlvr_plugin.core.run_resources import RUN_RESOURCES
-from dlvr_plugin.core.wrappers import positional_names, with_arguments, wrap
+from dlvr_plugin.core.wrappers import name_arguments, positional_names, with_arguments, wrap
 
 
 @functools.cache
@@ -60,8 +59,8 @@ def _starting_run(parse_options: Callable[..., Any]) -> Callable[..., Any]:
 
 def _find_root(parse_options: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[str, Any]:
     """Return the name and the value of the argument with the root folder, which a fork may have renamed or removed."""
-    arguments = inspect.signature(parse_options).bind(*args, **kwargs).arguments
-    for name in ('root_path', *positional_names(parse_options)[:1]):
+    arguments = name_arguments(parse_options, args) | kwargs
+    for name in ('root_path', *positional_names(parse_options)[:1], '0'):
         if isinstance(arguments.get(name), (str, os.PathLike)):
             return name, arguments[name]
     return '', Path.cwd()

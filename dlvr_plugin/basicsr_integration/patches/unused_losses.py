@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import Any
 
 from dlvr_plugin.core.run_resources import RUN_RESOURCES
-from dlvr_plugin.core.wrappers import Function, positional_names, wrap
+from dlvr_plugin.core.wrappers import Function, name_arguments, wrap
 from dlvr_plugin.training.loss_sections import LossSection, find_loss_sections
 from dlvr_plugin.training.loss_use import LossUse
 
@@ -69,7 +69,7 @@ class _Steps:
             RUN_RESOURCES.enter_context(self._use)
         numbers = [each for each in (*args, *kwargs.values()) if type(each) is int]
         if len(numbers) > 1:
-            named = dict(zip(positional_names(method), args, strict=False)) | kwargs
-            numbers = [value for name, value in named.items() if name == 'current_iter' and type(value) is int]
+            named = (name_arguments(method, args) | kwargs).get('current_iter')
+            numbers = [named] if type(named) is int else []
         self._current_iter = numbers[0] if numbers else self._current_iter + 1
         return self._current_iter

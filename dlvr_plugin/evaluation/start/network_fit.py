@@ -3,7 +3,6 @@
 Shapes: inputs are frames (B, C, h, w) or clips (B, T, C, h, w). Outputs and ground truth have the size H x W.
 """
 
-import inspect
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -29,9 +28,6 @@ def evaluating(net: nn.Module) -> Iterator[nn.Module]:
     """
     with torch.no_grad(), random_states_kept(), muted():
         copied = deepcopy(net)
-        forward = vars(copied).get('forward')
-        if inspect.isfunction(forward) and forward.__globals__['__name__'].startswith('dlvr_plugin.'):
-            del copied.forward  # the wrapper for mixed precision calls the original
         copied.eval()
         yield copied
 
