@@ -10,7 +10,9 @@ import yaml
 from torch import Tensor
 
 from dlvr_plugin.losses.combined_loss import CombinedLoss
-from dlvr_plugin.options.problems import KeyPath, dotted
+from dlvr_plugin.losses.loss_lookup import find_loss
+from dlvr_plugin.losses.target_windows import find_frame_keys
+from dlvr_plugin.options.problems import KeyPath, dotted, typed_sections
 from dlvr_plugin.training.loss_sections import LossSection
 
 
@@ -24,13 +26,19 @@ class Call(NamedTuple):
 
 def record_call(calls: dict[int, Call | None], loss: Any, args: tuple[Any, ...], *rest: Any) -> None:
     """A forward hook that stores a ``Call``, or None for any other call, such as that of a GAN loss."""
-    *kwargs, result = rest  # PyTorch 1.13 does not pass the keyword arguments
-    values = result if isinstance(result, (tuple, list)) else (result,)
-    has_frames = len(args) > 1 and all(isinstance(each, Tensor) and each.dim() in (4, 5) for each in args[:2])
-    if has_frames and args[0].requires_grad and all(each.numel() == 1 for each in values if isinstance(each, Tensor)):
-        calls[id(loss)] = Call(tuple(args[0].shape), len(args), tuple(kwargs[0]) if kwargs else ())
+    kwargs, result = rest if len(rest) == 2 else ({}, *rest)  # PyTorch 1.13 does not pass the keyword arguments
+    given = {**dict(enumerate(args)), **kwargs}
+    frames = [given[key] for key in find_frame_keys(given) if given[key].dim() in (4, 5)]
+    if len(frames) == 2 and frames[0].requires_grad and _fits_sum(result):
+        calls[id(loss)] = Call(tuple(frames[0].shape), len(args), tuple(kwargs))
     elif id(loss) not in calls:
         calls[id(loss)] = None
+
+
+def _fits_sum(result: Any) -> bool:
+    """Return True for a scalar or a pair of scalars, in whose place the model can use a ``CombinedLoss``'s result."""
+    values = result if isinstance(result, (tuple, list)) and len(result) == 2 else (result,)
+    return all(each is None or (isinstance(each, Tensor) and each.numel() == 1) for each in values)
 
 
 def advise(
@@ -46,44 +54,47 @@ def advise(
     hosts = [(section, call) for section, call in used if _can_host(section, call, unused)]
     if not hosts:
         return (
-            'No other loss in the option file was called on frames, so a CombinedLoss cannot add it to one. Change '
+            'The model calls no other loss from the option file in a way that lets a CombinedLoss add it there. Change '
             "the model's training step to add loss(output, gt) to its total loss. See docs/mix.md."
         )
     # Losses on flows, features or downscaled frames get smaller tensors than the loss on the restored frames.
     host, _ = max(hosts, key=lambda each: (each[0].key == ('train', 'pixel_opt'), each[1].shape[-2:]))
     is_plain_sum = host.loss_class is CombinedLoss and host.options.keys() == {'type', 'losses'}
     entries = [*(host.options['losses'] if is_plain_sum else [host.options]), *(each.options for each in unused)]
+    values: dict[KeyPath, Any] = {host.key: {'type': 'CombinedLoss', 'losses': entries}}
+    values |= {each.key: {'type': 'L1Loss'} if each.key in required else None for each in unused}
     changes: dict[str, Any] = {}
-    _set(changes, host.key, {'type': 'CombinedLoss', 'losses': entries})
-    for each in unused:
-        if _is_named(each.key):
-            _set(changes, each.key, {'type': 'L1Loss'} if each.key in required else None)
-    plain = json.loads(json.dumps(changes, default=str))  # BasicSR's sections are ordered dicts
-    text = yaml.safe_dump(plain, sort_keys=False, default_flow_style=None, width=1000).replace(': null\n', ': ~\n')
-    removal = ''.join(f'remove {dotted(each.key)}, and ' for each in unused if not _is_named(each.key))
-    note = ' (L1Loss only fills an option that the model may require)' * any(each.key in required for each in unused)
-    return (
-        f'The model does call {dotted(host.key)}. To add the loss there, {removal}replace these options{note}:\n'
-        f'{textwrap.indent(text.rstrip(), "  ")}'
-    )
+    steps = []
+    for key, value in values.items():
+        if all(isinstance(part, str) for part in key):
+            _set(changes, key, value)
+        elif key == host.key:  # YAML cannot set one entry of a list
+            steps.append(f'replace {dotted(key)} with {_as_yaml(value, is_one_line=True)}')
+        else:
+            steps.append(f'remove {dotted(key)}')
+    if changes:
+        note = ' (L1Loss only fills an option that the model may require)' * bool(required)
+        steps.append(f'replace these options{note}:\n{textwrap.indent(_as_yaml(changes), "  ")}')
+    return f'The model does call {dotted(host.key)}. To add the loss there, {", and ".join(steps)}{"." * (not changes)}'
+
+
+def _as_yaml(options: Any, *, is_one_line: bool = False) -> str:
+    plain = json.loads(json.dumps(options, default=str))  # BasicSR's sections are ordered dicts
+    text = yaml.safe_dump(plain, sort_keys=False, default_flow_style=is_one_line or None, width=1000)
+    return text.replace(': null\n', ': ~\n').rstrip()
 
 
 def _can_host(section: LossSection, call: Call, unused: Sequence[LossSection]) -> bool:
     """Return True if the unused losses accept the arguments of the call, which a ``CombinedLoss`` passes on."""
-    if not _is_named(section.key) or call.shape[-3] not in (1, 3) or any(map(section.contains, unused)):
+    if call.shape[-3] not in (1, 3) or any(map(section.contains, unused)):
         return False
     try:
-        for each in unused:
-            forward = inspect.signature(each.loss_class.forward)  # type: ignore[attr-defined]
-            forward.bind('self', *range(call.num_args), **dict.fromkeys(call.keywords))
+        for _, each in typed_sections([each.options for each in unused]):  # also the entries of a sum
+            if forward := getattr(find_loss(each['type']), 'forward', None):
+                inspect.signature(forward).bind('self', *range(call.num_args), **dict.fromkeys(call.keywords))
     except TypeError:
         return False
     return True
-
-
-def _is_named(key: KeyPath) -> bool:
-    """Return False for an entry of a list, which YAML cannot set on its own."""
-    return all(isinstance(part, str) for part in key)
 
 
 def _set(options: dict[Any, Any], key: KeyPath, value: Mapping[str, Any] | None) -> None:

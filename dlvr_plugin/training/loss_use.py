@@ -11,6 +11,7 @@ from functools import partial
 from typing import Any
 
 from torch import nn
+from torch.jit import ScriptModule
 
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.known_code import is_known_code
@@ -85,6 +86,8 @@ class LossUse:
             is_last = current_iter >= int(value_at(model.opt, ('train', 'total_iter')) or 0)
             self._is_complete = is_last and self._first_iter == 1 and _generator_iter(model, current_iter) > 0
             self._update()
+            if is_counted and self._num_steps < PATIENCE and self._unused():
+                self._find_losses()  # a subclass with its own forward does not note its calls, so it needs its hook
             if is_counted and self._num_steps == PATIENCE:
                 self._warn(f'in the first {PATIENCE} generator steps of this run', is_final=False)
             if not (self._unused() or self._is_t_unused or self._learned().keys() - self._logged):
@@ -120,10 +123,12 @@ class LossUse:
     def _find_losses(self) -> None:
         if (model := self._model()) is None:
             return
-        classes = tuple(each.loss_class for each in self._sections)
+        classes, modules = tuple(each.loss_class for each in self._sections), dict(modules_of(model))
+        traced = {getattr(each, 'original_name', '') for each in modules.values() if isinstance(each, ScriptModule)}
+        self._unheld.update(each for each in classes if each.__name__ in traced)  # their calls cannot be observed
         self._held = {
             path: each
-            for path, each in modules_of(model)
+            for path, each in modules.items()
             if isinstance(each, classes) or type(each).__module__.startswith('dlvr_plugin.losses.') or _learns(each)
         }
         self._matched = match_losses(self._sections, self._held)
@@ -161,7 +166,11 @@ class LossUse:
             log_recipes(self._model(), new)
 
     def _is_used(self, section: LossSection) -> bool:
-        return id(self._matched.get(section.key)) in self._calls or section.loss_class in self._unheld
+        if id(self._matched.get(section.key)) in self._calls or section.loss_class in self._unheld:
+            return True
+        # A model may copy a loss or build it again, as for each scale, and call only these further objects.
+        further = self._calls.keys() - set(map(id, self._matched.values()))
+        return any(id(each) in further and type(each) is section.loss_class for each in self._held.values())
 
     def _unused(self) -> list[LossSection]:
         """Return the outermost unused sections. A model may call the entries of a sum instead of the sum."""

@@ -11,7 +11,7 @@ import torch
 import yaml
 from basicsr.losses import build_loss
 from basicsr.models.sr_model import SRModel
-from basicsr.utils.registry import MODEL_REGISTRY
+from basicsr.utils.registry import LOSS_REGISTRY, MODEL_REGISTRY
 
 from dlvr_plugin import losses
 from dlvr_plugin.cli.main import main
@@ -82,6 +82,67 @@ class CallsOneEntry(NeverCalls):
         return super().losses(current_iter) + self.cri_perceptual.losses[0](self.output, self.gt)
 
 
+class CallsCopies(NeverCalls):
+    def init_training_settings(self):
+        super().init_training_settings()
+        self.per_scale = [deepcopy(self.cri_perceptual) for _ in range(2)]
+
+    def losses(self, current_iter):
+        return super().losses(current_iter) + sum(each(self.output, self.gt) for each in self.per_scale)
+
+
+class BuildsLazily(NeverBuilds):
+    def losses(self, current_iter):
+        if not hasattr(self, 'lazy'):
+            self.lazy = build_loss(self.opt['train']['perceptual_opt'])
+        return super().losses(current_iter) + self.lazy(self.output, self.gt)
+
+
+class Traces(SRModel):
+    def init_training_settings(self):
+        super().init_training_settings()
+        self.cri_pix = torch.jit.trace(self.cri_pix, (torch.rand(2, 3, 8, 8), torch.rand(2, 3, 8, 8)))
+
+
+class CallsList(NeverCalls):
+    def init_training_settings(self):
+        super().init_training_settings()
+        self.terms = [build_loss(each) for each in self.opt['train']['terms']]
+
+    def losses(self, current_iter):
+        return sum(each(self.output, self.gt) for each in self.terms)
+
+
+class NamesTarget(NeverCalls):
+    def losses(self, current_iter):
+        return self.cri_pix(self.output, target=self.gt)
+
+
+class PassesMask(NeverCalls):
+    def losses(self, current_iter):
+        return self.cri_pix(self.output, self.gt, weight=torch.ones_like(self.gt))
+
+
+class TakesFirstResult(NeverCalls):
+    def losses(self, current_iter):
+        return super().losses(current_iter)[0]
+
+
+class OwnForward(losses.HuberLoss):
+    def forward(self, pred, target):
+        return (pred - target).abs().mean()
+
+
+class ManyResults(torch.nn.Module):
+    def __init__(self, is_dict):
+        super().__init__()
+        self.is_dict = is_dict
+
+    def forward(self, pred, target):
+        values = [(pred - target).abs().mean()] * 3
+        return dict(enumerate(values)) if self.is_dict else values
+
+
 class WithoutOptions(NeverCalls):
     def losses(self, current_iter):
         return (self.output - self.gt).abs().mean()
@@ -91,6 +152,8 @@ class WithoutOptions(NeverCalls):
 def options(tmp_path, monkeypatch):
     def make(model, **train):
         monkeypatch.setitem(MODEL_REGISTRY._obj_map, model.__name__, model)
+        for each in (OwnForward, ManyResults):
+            monkeypatch.setitem(LOSS_REGISTRY._obj_map, each.__name__, each)
         opt = image_options(tmp_path) | {'model_type': model.__name__}
         del opt['val'], opt['datasets']['val']
         if issubclass(model, NeverBuilds):
@@ -138,6 +201,7 @@ def test_unused_loss_is_reported_early_and_at_the_end(entry_point, options, host
     ('model', 'train', 'host'),
     [
         (NeverCalls, {'perceptual_opt': LEARNED}, 'pixel_opt'),
+        (NamesTarget, {'perceptual_opt': LEARNED}, 'pixel_opt'),
         (NeverBuilds, {'main_opt': combined(HUBER), 'other_opt': combined(HUBER, LEARNED)}, 'main_opt'),
         (ManyKeys, {'flow_opt': HUBER, 'small_opt': HUBER, 'main_opt': HUBER, 'spare_opt': LEARNED}, 'main_opt'),
     ],
@@ -177,6 +241,45 @@ def test_only_the_unused_option_is_named(entry_point, options, host_log, model, 
 def test_loss_that_bypasses_hooks_counts_as_used(entry_point, options, host_log, model):
     assert entry_point(options(model, perceptual_opt=HUBER)) == 0
     assert reports(host_log) == []
+
+
+@pytest.mark.filterwarnings('ignore::torch.jit.TracerWarning', 'ignore:.*torch.jit.trace')
+@pytest.mark.parametrize(
+    ('model', 'train'),
+    [
+        (CallsCopies, {'perceptual_opt': HUBER}),
+        (CallsCopies, {'perceptual_opt': combined(HUBER)}),
+        (BuildsLazily, {'perceptual_opt': {'type': 'OwnForward'}}),
+        (Traces, {'pixel_opt': HUBER}),
+    ],
+)
+def test_copied_lazy_or_traced_loss_counts_as_used(entry_point, options, host_log, model, train):
+    assert entry_point(options(model, **train)) == 0
+    assert reports(host_log) == []
+
+
+def test_printed_entry_of_a_list_trains_with_the_loss(options, pipeline, host_log):
+    pipeline(options(CallsList, total_iter=1, terms=[{'type': 'MSELoss'}], perceptual_opt=HUBER))
+    (warning,) = reports(host_log)
+    entry = yaml.safe_load(re.search(r'replace train.terms\[0\] with (.*), and replace', warning)[1])
+    assert entry == combined({'type': 'MSELoss'}, HUBER)
+    host_log.clear()
+    pipeline(following(options(CallsList, total_iter=1, terms=[entry]), warning))
+    assert reports(host_log) == []
+
+
+@pytest.mark.parametrize(
+    ('model', 'train'),
+    [
+        (TakesFirstResult, {'pixel_opt': {'type': 'ManyResults', 'is_dict': True}, 'perceptual_opt': HUBER}),
+        (TakesFirstResult, {'pixel_opt': {'type': 'ManyResults', 'is_dict': False}, 'perceptual_opt': HUBER}),
+        (PassesMask, {'perceptual_opt': combined({'type': 'AmplitudeLoss'})}),
+    ],
+)
+def test_options_that_would_fail_are_not_printed(options, pipeline, host_log, model, train):
+    pipeline(options(model, total_iter=1, **train))
+    (warning,) = reports(host_log)
+    assert 'replace' not in warning
 
 
 @pytest.mark.parametrize(('model', 'count'), [(StartsLate, 1), (DeclaresStart, 0)])

@@ -185,8 +185,8 @@ def _build_plain_model(build: Callable[..., Any], opt: dict[str, Any]) -> Any:
         model = build(opt)
     loss_states.install(type(model))  # in case the model overrides saving or resuming
     finish_freezing(model)
-    has_t = hasattr(model, 'perceptual_calls') or learned_losses_of(model)
-    if opt['is_train'] and (has_t or any(each.is_of_plugin for each in sections)):
+    has_t = opt['is_train'] and (hasattr(model, 'perceptual_calls') or learned_losses_of(model))
+    if has_t or any(each.is_of_plugin for each in sections):
         unused_losses.watch_losses(model, sections)
     return model
 
