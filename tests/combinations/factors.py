@@ -10,6 +10,7 @@ FACTORS = {
     'method': ['stock', 'paper', 'frozen', 'learned', 'adversarial'],
     'generator': ['window', 'recurrent', 'image'],
     'per_sequence': [False, True],
+    'combined': [False, True],
     'precision': ['fp32', 'bf16', 'fp16'],
     'ema': [False, True],
     'freezing': [False, True],
@@ -40,6 +41,7 @@ class Combination(NamedTuple):
     method: str
     generator: str
     per_sequence: bool
+    combined: bool
     precision: str
     ema: bool
     freezing: bool
@@ -72,6 +74,8 @@ def pairwise():
         {'method': 'paper', 'per_sequence': True, 'generator': 'recurrent', 'devices': 'two_ranks'},
         {'method': 'paper', 'per_sequence': True, 'precision': 'fp16', 'devices': 'gpu'},
         {'method': 'paper', 'per_sequence': True, 'precision': 'bf16', 'generator': 'window'},
+        # A nested T must be resumed and synchronized.
+        {'method': 'learned', 'combined': True, 'devices': 'two_ranks', 'event': 'signal'},
     ]
     return [Combination(**row) for row in covertable.make(FACTORS, constraints=[constraint], presets=presets)]
 
@@ -119,6 +123,9 @@ def options_of(case, shared, validation=None):
         'grad_clip_t': case.clipping and has_t and 1e-2,
     }
     train |= {key: value for key, value in chosen.items() if value}
+    if case.combined:  # all losses in one option
+        entries = [train.pop(key) for key in ('pixel_opt', 'perceptual_opt') if key in train]
+        train['pixel_opt'] = {'type': 'CombinedLoss', 'losses': entries}
     opt['logger'] |= {'keep_last': 1} if case.keep_last else {}
     if validation:
         length = {'window': 3, 'recurrent': -1, 'image': 1}[case.generator]
