@@ -62,12 +62,16 @@ def autocast_disabled(device: torch.device) -> AbstractContextManager[Any]:
     return torch.autocast(device.type, enabled=False) if is_supported else nullcontext()
 
 
+def is_compiling() -> bool:
+    """Return True while ``torch.compile`` traces the caller."""
+    if _TORCH < (2, 0):
+        return False
+    return torch.compiler.is_compiling() if _TORCH >= (2, 3) else torch._utils.is_compiling()
+
+
 def uncompiled(function: _Function) -> _Function:
     """Return a version of a function that ``torch.compile`` does not trace."""
-    if _TORCH < (2, 0):
-        return function
-    is_compiling = torch.compiler.is_compiling() if _TORCH >= (2, 3) else torch._utils.is_compiling()
-    return (torch.compiler if _TORCH >= (2, 1) else torch._dynamo).disable(function) if is_compiling else function
+    return (torch.compiler if _TORCH >= (2, 1) else torch._dynamo).disable(function) if is_compiling() else function
 
 
 def exclude_from_graphs(subclass: type[torch.Tensor]) -> None:

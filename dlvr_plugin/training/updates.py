@@ -116,7 +116,8 @@ class GuardedUpdates:
         self._dcns, self.tensors = self._watch_offsets(), FiniteTensors(model)
         for name, criterion in vars(model).items():
             if name.startswith('cri_') and isinstance(criterion, nn.Module):
-                criterion.register_forward_hook(self._remember_loss)
+                # A deep copy of the loss would also copy a bound method's object, and with it the whole model.
+                criterion.register_forward_hook(lambda *call: self._remember_loss(*call))
         for letter, optimizer in optimizers_of(model).items():
             self._guard(optimizer, letter, (max_norms or {}).get(letter))
 

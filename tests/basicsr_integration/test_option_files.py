@@ -31,7 +31,7 @@ def ready(*_, **__):
 @pytest.mark.parametrize('name', FILES)
 def test_basicsr_scripts_accept_bundled_option_files(prepare, reds, pipeline, tmp_path, monkeypatch, name):  # noqa: F811
     monkeypatch.setattr(sys.modules['basicsr.train'], 'MessageLogger', ready)
-    monkeypatch.setattr(script_run, 'validate', ready)
+    monkeypatch.setattr(script_run, 'validate_in_place_of', ready)
     with forgetting_classes(tmp_path):
         imports = [shutil.copy(REPOSITORY / each, tmp_path) for each in read_options(OPTIONS / name).get('imports', ())]
         load_user_classes(imports)

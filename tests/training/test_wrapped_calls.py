@@ -3,6 +3,7 @@
 import inspect
 import sys
 from collections import OrderedDict
+from copy import deepcopy
 from types import SimpleNamespace
 
 import pytest
@@ -72,3 +73,10 @@ def test_missing_wandb_is_a_warning_in_the_check_and_stops_a_run(tmp_path, monke
     assert main(['train', '-opt', file]) == 1
     assert 'pip install wandb' in host_log[-1]
     assert not (tmp_path / 'experiments/tiny').exists()
+
+
+def test_guarded_loss_can_be_copied_during_a_step():
+    net = nn.Linear(2, 2)
+    model = model_of(net, cri_pix=nn.L1Loss(), output=net(torch.ones(2)), optimizers=[])
+    GuardedUpdates(model)
+    assert deepcopy(model.cri_pix)(torch.zeros(2), torch.ones(2)) == 1

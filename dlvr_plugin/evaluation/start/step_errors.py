@@ -15,6 +15,7 @@ from torch import nn
 from dlvr_plugin.core.errors import FailedStepError, InvalidValueError, UserError, with_causes
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.system import is_out_of_memory
+from dlvr_plugin.core.versions import is_compiling
 from dlvr_plugin.evaluation.start.network_fit import describe_output, explain_by_spec, explain_failure
 from dlvr_plugin.losses.combined_loss import CombinedLoss
 from dlvr_plugin.losses.target_windows import accepts_windows, is_window_of
@@ -237,6 +238,8 @@ def report_broadcasts(
     handles: dict[str, Any] = {}
 
     def check(name: str, loss: nn.Module, inputs: tuple[Any, ...], result: Any) -> None:
+        if is_compiling():  # the check would break a user's graph
+            return
         handles[name].remove()
         if len(inputs) < 2 or not all(map(_are_frames, inputs[:2])) or accepts_windows(loss):
             return

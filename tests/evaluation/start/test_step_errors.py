@@ -74,3 +74,12 @@ def test_model_may_reduce_per_sample_values_and_log_its_own_style_loss():
         model.log_dict = {'l_percep': values.mean().item(), 'l_style': 0.5}
     with pytest.raises(InvalidValueError, match='reduction'), explaining_step_errors(model):
         model.log_dict['l_percep'], model.log_dict['l_style'] = model.cri_perceptual(values, torch.zeros(2)).tolist()
+
+
+@pytest.mark.slow
+def test_watched_loss_compiles_as_one_graph():
+    model = SimpleNamespace(cri_pix=nn.L1Loss())
+    report_broadcasts(model, print)
+    step = torch.compile(lambda x, y: 2 * model.cri_pix(x, y), fullgraph=True, backend='eager')
+    with explaining_step_errors(model):
+        assert step(torch.zeros(1, 3, 8, 8), torch.ones(1, 3, 8, 8)) == 2
