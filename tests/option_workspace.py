@@ -117,7 +117,8 @@ def add_basicvsr_caches(root):
     np.save(cached / 'restored.npy', np.zeros((3, 144, 144, 3), np.float16))
     (root / 'datasets/benchmark/video/train').mkdir(parents=True)
     (root / 'datasets/basicvsr_zoo').mkdir()
-    for name in ('paper_clips_cache', 'Vid4_cache', 'basicvsr_zoo/cache', 'benchmark/video/train/input'):
+    zoo_caches = ('basicvsr_zoo/cache', 'basicvsr_zoo/DAVIS_val_cache')
+    for name in ('paper_clips_cache', 'Vid4_cache', *zoo_caches, 'benchmark/video/train/input'):
         (root / 'datasets' / name).symlink_to(cached.parent)
     (root / 'datasets/clean_clips_long').symlink_to(root / 'datasets/REDS/train_sharp')
 
