@@ -68,7 +68,7 @@ setup(
     package_data={
         'dlvr_plugin.losses': ['*.safetensors'],
         'dlvr_plugin.method.recipes': ['*.pth'],
-        'dlvr_plugin.training.scaffold': ['templates/*'],
+        'dlvr_plugin.tools.scaffold': ['templates/*'],
         'dlvr_plugin.tools.report': ['page/*'],
         'dlvr_plugin.inference': ['bundled/*.safetensors', 'templates/*'],
         'dlvr_plugin.weights': ['*/*.safetensors'],

@@ -20,7 +20,7 @@ from dlvr_plugin.options.arguments import input_path
 if TYPE_CHECKING:
     from torch import nn
 
-    from dlvr_plugin.training.scaffold.option_files import Clips
+    from dlvr_plugin.tools.scaffold.option_files import Clips
 
 
 def add_parser(commands: Any) -> None:
@@ -111,10 +111,10 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.core.filesystem.files import free_name, write_atomic
     from dlvr_plugin.core.filesystem.outputs import check_output
     from dlvr_plugin.core.project_root import project_root
-    from dlvr_plugin.options.write import is_json_schema, write_json_schema
-    from dlvr_plugin.training.scaffold.next_steps import list_commands
-    from dlvr_plugin.training.scaffold.option_files import Clips, check_new, make_texts, write_texts
-    from dlvr_plugin.training.scaffold.time_budget import fit_hours
+    from dlvr_plugin.tools.scaffold.next_steps import list_commands
+    from dlvr_plugin.tools.scaffold.option_files import Clips, check_new, make_texts, write_texts
+    from dlvr_plugin.tools.scaffold.schema_export import is_json_schema, write_json_schema
+    from dlvr_plugin.tools.scaffold.time_budget import fit_hours
 
     _check_flags(args)
     reject_videos(args.gt)
@@ -163,7 +163,7 @@ def suggest_command(gt: Path, lq: Path | None) -> str:
     """Return the command that generates option files for prepared datasets. Raise UserError if it would fail."""
     from dlvr_plugin.clips.dataset_origin import check_ground_truth
     from dlvr_plugin.core.filesystem.files import free_name
-    from dlvr_plugin.training.scaffold.option_files import Clips, make_texts
+    from dlvr_plugin.tools.scaffold.option_files import Clips, make_texts
 
     folder, scale = free_name(Path('my_options'), ''), 4 if lq is None else _scale_of(gt, lq)
     _check_scale(scale)
@@ -261,7 +261,7 @@ def _prepare_data(clips: 'Clips', scale: int) -> None:
     from dlvr_plugin.clips.clip_store import ClipStore
     from dlvr_plugin.clips.dataset_origin import check_ground_truth
     from dlvr_plugin.clips.unrelated_frames import describe_unrelated
-    from dlvr_plugin.training.scaffold.dataset_sections import store_validation
+    from dlvr_plugin.tools.scaffold.dataset_sections import store_validation
 
     store = ClipStore(clips.gt)
     if lq := clips.stored_lq(scale):
@@ -286,10 +286,10 @@ def _finetune(args: argparse.Namespace, clips: 'Clips') -> 'tuple[dict[Path, str
     from dlvr_plugin.inference.bundled_models import find_model
     from dlvr_plugin.inference.loading import check_kind, load_model
     from dlvr_plugin.options.yaml_reader import read_text
-    from dlvr_plugin.training.scaffold.advice import find_risks, known_degradation
-    from dlvr_plugin.training.scaffold.finetune_files import make_finetuning
-    from dlvr_plugin.training.scaffold.option_files import check_new
-    from dlvr_plugin.training.scaffold.time_budget import fit_length
+    from dlvr_plugin.tools.scaffold.advice import find_risks, known_degradation
+    from dlvr_plugin.tools.scaffold.finetune_files import make_finetuning
+    from dlvr_plugin.tools.scaffold.option_files import check_new
+    from dlvr_plugin.tools.scaffold.time_budget import fit_length
 
     weights = args.finetune if args.finetune.is_file() else find_model(args.finetune.as_posix(), flag='--finetune')
     check_kind(weights)

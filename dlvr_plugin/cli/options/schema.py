@@ -33,7 +33,7 @@ _STANDARD_OUTPUT = '-'
 def run(args: argparse.Namespace) -> None:
     """Write or print the schema."""
     from dlvr_plugin.core.user_modules import load_user_classes
-    from dlvr_plugin.options.write import format_json_schema, write_json_schema
+    from dlvr_plugin.tools.scaffold.schema_export import format_json_schema, write_json_schema
 
     load_user_classes(args.imports)
     if args.out == _STANDARD_OUTPUT or (args.out == DEFAULT_FILE and not sys.stdout.isatty()):

@@ -18,7 +18,7 @@ def add_parser(commands: Any) -> None:
 
 def run(args: argparse.Namespace) -> None:
     """Print or write the tables."""
-    from dlvr_plugin.options.write import format_reference, write_reference
+    from dlvr_plugin.tools.scaffold.schema_export import format_reference, write_reference
 
     if args.out is None:
         sys.stdout.write(format_reference())

@@ -11,7 +11,7 @@ from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset
 from dlvr_plugin.evaluation.start.starting_point import is_gan_model
 from dlvr_plugin.inference.bundled_models import bundled_models
 from dlvr_plugin.inference.loading import LoadedGenerator
-from dlvr_plugin.training.scaffold.dataset_sections import Clips
+from dlvr_plugin.tools.scaffold.dataset_sections import Clips
 from dlvr_plugin.weights.model_zoo import EDVR_FOLDER, FINETUNED_FOLDER, OVD_FOLDER
 
 GAN_LR = '4e-5'

@@ -12,7 +12,7 @@ import basicsr
 from dlvr_plugin.core.platforms import format_command
 from dlvr_plugin.core.project_root import project_root
 from dlvr_plugin.options.yaml_reader import read_file
-from dlvr_plugin.training.scaffold.dataset_sections import quoted_path
+from dlvr_plugin.tools.scaffold.dataset_sections import quoted_path
 from dlvr_plugin.weights.model_zoo import MODELS
 
 

@@ -13,8 +13,8 @@ from dlvr_plugin import test as test_command
 from dlvr_plugin import train as train_command
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.training.scaffold import time_budget
-from dlvr_plugin.training.scaffold.option_files import FILES
+from dlvr_plugin.tools.scaffold import time_budget
+from dlvr_plugin.tools.scaffold.option_files import FILES
 from tests.cli.restore_files import write_model
 from tests.conftest import make_clip
 from tests.helpers import REPOSITORY, make_lmdb, read_options, write_options
@@ -195,7 +195,7 @@ def test_generated_configs_run_end_to_end(here, host_log):
 def test_built_package_includes_the_templates(tmp_path):
     command = [sys.executable, 'setup.py', '-q', 'build_py', '--build-lib', str(tmp_path)]
     subprocess.run(command, cwd=REPOSITORY, check=True, capture_output=True, timeout=100)
-    made = {path.name for path in (tmp_path / 'dlvr_plugin/training/scaffold/templates').iterdir()}
+    made = {path.name for path in (tmp_path / 'dlvr_plugin/tools/scaffold/templates').iterdir()}
     assert made == {*FILES, 'finetune.yml', 'learned_loss.yml'}
 
 

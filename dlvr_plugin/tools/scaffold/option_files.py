@@ -12,12 +12,12 @@ from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset, TrainingMethod
 from dlvr_plugin.core.filesystem.files import write_atomic
 from dlvr_plugin.options.loss_checks import fitting_ema_decay
-from dlvr_plugin.training.scaffold.dataset_sections import VALIDATION_FRAMES
-from dlvr_plugin.training.scaffold.dataset_sections import Clips as Clips
-from dlvr_plugin.training.scaffold.dataset_sections import values_of_clips as values_of_clips
-from dlvr_plugin.training.scaffold.next_steps import uses_basicsr_scripts
+from dlvr_plugin.tools.scaffold.dataset_sections import VALIDATION_FRAMES
+from dlvr_plugin.tools.scaffold.dataset_sections import Clips as Clips
+from dlvr_plugin.tools.scaffold.dataset_sections import values_of_clips as values_of_clips
+from dlvr_plugin.tools.scaffold.next_steps import uses_basicsr_scripts
 
-_TEMPLATES = files('dlvr_plugin.training.scaffold') / 'templates'
+_TEMPLATES = files('dlvr_plugin.tools.scaffold') / 'templates'
 FILES = ('1_pretrain.yml', '2_discriminative_space.yml', '3_test.yml')
 _SHORT_RUN = 700  # generator steps; a shorter run is still improving at its end, so its rate does not decay to 0
 _EDVR = Template("""\

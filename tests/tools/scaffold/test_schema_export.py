@@ -4,7 +4,7 @@ import re
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.data import ClipDataset
-from dlvr_plugin.options.write import format_reference
+from dlvr_plugin.tools.scaffold.schema_export import format_reference
 from tests.helpers import REPOSITORY
 
 PAGE = REPOSITORY / 'docs/options.md'

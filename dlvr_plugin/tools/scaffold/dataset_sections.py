@@ -21,7 +21,7 @@ from dlvr_plugin.data.preparation.build import prepare_store
 from dlvr_plugin.data.preparation.items import Processing
 from dlvr_plugin.data.realistic import RealisticDegradation
 from dlvr_plugin.data.realistic.stored_copies import StoredCopy
-from dlvr_plugin.training.scaffold.held_out import choose_clip, find_missing_quality
+from dlvr_plugin.tools.scaffold.held_out import choose_clip, find_missing_quality
 
 _LARGEST_CROP = 128  # the crop size in the paper
 _STEP = 16  # EDVR requires ground-truth sizes that are multiples of this, at scale 4 and at scale 1

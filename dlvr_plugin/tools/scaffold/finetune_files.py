@@ -13,9 +13,9 @@ from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.evaluation.start.starting_point import is_gan_model
 from dlvr_plugin.inference.loading import LoadedGenerator
-from dlvr_plugin.training.scaffold.advice import GAN_LR, LOSS_ITERS, has_separate_recurrence, is_stateless_ovd
-from dlvr_plugin.training.scaffold.dataset_sections import VALIDATION_FRAMES, quoted_path
-from dlvr_plugin.training.scaffold.option_files import (
+from dlvr_plugin.tools.scaffold.advice import GAN_LR, LOSS_ITERS, has_separate_recurrence, is_stateless_ovd
+from dlvr_plugin.tools.scaffold.dataset_sections import VALIDATION_FRAMES, quoted_path
+from dlvr_plugin.tools.scaffold.option_files import (
     Clips,
     fill_in,
     fill_in_for_images,

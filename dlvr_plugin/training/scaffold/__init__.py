@@ -1,1 +1,0 @@
-"""Option file generation for the ``dlvr options new`` command."""
