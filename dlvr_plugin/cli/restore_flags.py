@@ -23,7 +23,7 @@ from dlvr_plugin.tools.restoration.batch import RestoreRequest
 from dlvr_plugin.tools.restoration.job import RestoreOptions, TargetSize, VideoRestoration
 from dlvr_plugin.tools.restoration.output import VideoOptions
 from dlvr_plugin.tools.restoration.scan import parse_position
-from dlvr_plugin.video.encoder import Quality
+from dlvr_plugin.tools.video_writing.encoder import Quality
 from dlvr_plugin.weights.onnx_files import is_onnx
 
 _MIN_SIDE, _MAX_SIDE = 16, 16384

@@ -1,1 +1,1 @@
-"""Probing, decoding, encoding and muxing video files."""
+"""Probes and decodes video files, which the datasets and the commands accept as clips."""

@@ -205,7 +205,7 @@ def test_unwritable_folder_error_suggests_a_different_output_path(restore, monke
     def deny(*_, **__):
         raise PermissionError(13, 'Permission denied')
 
-    monkeypatch.setattr('dlvr_plugin.video.concat.TemporaryFile', deny)
+    monkeypatch.setattr('dlvr_plugin.tools.video_writing.concat.TemporaryFile', deny)
     assert restore('film.mp4') == 1
     assert 'with -o' in host_log[-1]
 

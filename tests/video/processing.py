@@ -3,8 +3,8 @@
 import av
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.video.concat import check_container, join_segments
-from dlvr_plugin.video.encoder import VideoWriter, choose_encoding
+from dlvr_plugin.tools.video_writing.concat import check_container, join_segments
+from dlvr_plugin.tools.video_writing.encoder import VideoWriter, choose_encoding
 from dlvr_plugin.video.probe import probe_video
 from dlvr_plugin.video.reader import read_frames
 

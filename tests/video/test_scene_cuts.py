@@ -3,8 +3,8 @@
 import av
 import pytest
 
-from dlvr_plugin.video.concat import Cut, join_segments
-from dlvr_plugin.video.encoder import SEGMENT_SUFFIX, VideoWriter, choose_encoding
+from dlvr_plugin.tools.video_writing.concat import Cut, join_segments
+from dlvr_plugin.tools.video_writing.encoder import SEGMENT_SUFFIX, VideoWriter, choose_encoding
 from dlvr_plugin.video.probe import probe_video
 from dlvr_plugin.video.reader import read_frames
 from tests.video.flashes import FLASHES, RATE, SIZE, clicks, write_flashes

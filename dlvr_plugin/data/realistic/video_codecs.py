@@ -16,6 +16,7 @@ from torch import Tensor
 from dlvr_plugin.core.choices import RealisticCodec
 from dlvr_plugin.core.declarations import Range, check_fields
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.video.x264 import REPRODUCIBLE_X264
 
 if TYPE_CHECKING:
     from av import VideoCodecContext
@@ -160,8 +161,6 @@ class VideoCompression:
         return [convert(frame) for packet in (*packets, None) for frame in decoder.decode(packet)]
 
     def _open_encoder(self, height: int, width: int) -> 'VideoCodecContext':
-        from dlvr_plugin.video.encoder_settings import REPRODUCIBLE_X264
-
         form = _FORMATS[self.codec]
         encoder = _make_context(form.encoder, 'w')
         encoder.height, encoder.width, encoder.pix_fmt = height, width, 'yuv420p'

@@ -5,7 +5,7 @@ from itertools import pairwise
 
 from dlvr_plugin.inference.engine import Engine
 from dlvr_plugin.tools.restoration.scan import Scan
-from dlvr_plugin.video.encoder import Encoding, chroma_of_encoding
+from dlvr_plugin.tools.video_writing.encoder import Encoding, chroma_of_encoding
 
 HUGE_FRAME = 2 * 10**7
 """Above this number of pixels, as at 8K, a job gives up some speed to save memory."""

@@ -26,8 +26,8 @@ from dlvr_plugin.tools.restoration.output_checks import check_targets, earlier_f
 from dlvr_plugin.tools.restoration.provenance import mark_of
 from dlvr_plugin.tools.restoration.segments import Segment
 from dlvr_plugin.tools.restoration.sources import FrameSource
-from dlvr_plugin.video.concat import Cut, check_container, join_segments
-from dlvr_plugin.video.encoder import (
+from dlvr_plugin.tools.video_writing.concat import Cut, check_container, join_segments
+from dlvr_plugin.tools.video_writing.encoder import (
     SEGMENT_SUFFIX,
     Encoding,
     Quality,
@@ -38,9 +38,9 @@ from dlvr_plugin.video.encoder import (
     describe_losses,
     info_for_encoding,
 )
-from dlvr_plugin.video.encoder_settings import SHORT_NAMES, find_encoder
+from dlvr_plugin.tools.video_writing.encoder_settings import SHORT_NAMES, find_encoder
+from dlvr_plugin.tools.video_writing.trial import find_colors
 from dlvr_plugin.video.probe import VideoInfo
-from dlvr_plugin.video.trial import find_colors
 
 WRITABLE = ('.mp4', '.mkv', '.mov')
 """The container formats that are supported for output videos."""

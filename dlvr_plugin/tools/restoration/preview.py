@@ -40,7 +40,7 @@ from dlvr_plugin.tools.restoration.output import Targets, VideoSegments
 from dlvr_plugin.tools.restoration.progress import frame_progress, tell_size_and_time
 from dlvr_plugin.tools.restoration.scan import Position, Scan, find_scenes, parts_of
 from dlvr_plugin.tools.restoration.sources import FrameSource, TimedImage
-from dlvr_plugin.video.encoder_settings import find_encoder
+from dlvr_plugin.tools.video_writing.encoder_settings import find_encoder
 
 MARK, PAGE = PREVIEW_MARK, PREVIEW_PAGE
 _DETAIL = 'detail.png'

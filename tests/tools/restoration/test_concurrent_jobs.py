@@ -7,7 +7,7 @@ import pytest
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.tools.restoration import pipeline
 from dlvr_plugin.tools.restoration.journal import RestoreJournal
-from dlvr_plugin.video import encoder
+from dlvr_plugin.tools.video_writing import encoder
 from tests.cli.restore_files import assert_same_results, write_model, write_video
 
 OTHER_SETTINGS = ['--force', '--outscale', '2']

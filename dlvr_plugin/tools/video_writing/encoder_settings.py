@@ -13,11 +13,9 @@ from av.codec.codec import UnknownCodecError
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.names import nearest
+from dlvr_plugin.video.x264 import REPRODUCIBLE_X264
 
 Quality = float | Literal['lossless']
-
-REPRODUCIBLE_X264 = {'x264-params': 'cpu-independent=1'}
-"""The x264 options for bit-exact output. Without them, the output varies between runs on CPUs with AVX-512."""
 
 SHORT_NAMES = {'x264': 'libx264', 'x265': 'libx265', 'av1': 'libsvtav1', 'ffv1': 'ffv1'}
 """The FFmpeg names of the standard encoders."""

@@ -12,8 +12,8 @@ import psutil
 import pytest
 
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.video.concat import check_container, join_segments
-from dlvr_plugin.video.encoder import VideoWriter, choose_encoding
+from dlvr_plugin.tools.video_writing.concat import check_container, join_segments
+from dlvr_plugin.tools.video_writing.encoder import VideoWriter, choose_encoding
 from dlvr_plugin.video.probe import probe_video
 from dlvr_plugin.video.reader import read_frames
 from tests.video.ffmpeg_videos import FLAGS, SIZE, ffmpeg, make_video, pictures, planes_by_ffmpeg
