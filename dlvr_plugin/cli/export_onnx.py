@@ -10,8 +10,8 @@ from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.filesystem.outputs import check_output
-from dlvr_plugin.inference.loading import load_model
-from dlvr_plugin.inference.onnx_export import (
+from dlvr_plugin.tools.engine.model_files import load_model
+from dlvr_plugin.tools.engine.onnx_export import (
     OnnxStep,
     build_graph,
     check_graph,
@@ -24,7 +24,7 @@ from dlvr_plugin.inference.onnx_export import (
 from dlvr_plugin.weights.exported import is_exported_weights
 from dlvr_plugin.weights.onnx_files import is_onnx
 
-_SCRIPT = files('dlvr_plugin.inference') / 'templates' / 'restore.vpy'
+_SCRIPT = files('dlvr_plugin.tools.engine') / 'templates' / 'restore.vpy'
 _OLDER_SCRIPTS = (  # SHA-256 hashes of earlier versions of the template
     '05490aed79e584fec841f4065bbdc324c77c6c2128cebf796520c6cb88101e5b',
     '35131ee1c2c27e15d310d8896ad15472aa928e0d9e0f38aa169946090d265c2b',

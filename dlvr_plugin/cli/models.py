@@ -6,7 +6,7 @@ import sys
 from typing import Any
 
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError, UserError
-from dlvr_plugin.inference.bundled_models import DEFAULT_MODEL
+from dlvr_plugin.tools.engine.bundled_models import DEFAULT_MODEL
 from dlvr_plugin.weights.model_zoo import (
     MODELS,
     NAMED_MODELS,

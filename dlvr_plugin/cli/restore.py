@@ -8,8 +8,8 @@ from dlvr_plugin.cli.arguments import add_video_flags
 from dlvr_plugin.cli.command_parser import RecordValues
 from dlvr_plugin.core.choices import DEFAULT_STEADY_STRENGTH, KINDS
 from dlvr_plugin.core.user_modules import add_import_flag
-from dlvr_plugin.inference.bundled_models import DEFAULT_MODEL, DEFAULT_X2_MODEL
 from dlvr_plugin.options.arguments import input_path, input_text, input_weights
+from dlvr_plugin.tools.engine.bundled_models import DEFAULT_MODEL, DEFAULT_X2_MODEL
 
 
 def add_parser(commands: Any) -> None:

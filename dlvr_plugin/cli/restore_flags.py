@@ -15,9 +15,9 @@ from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import DEFAULT_STEADY_STRENGTH, KINDS, Kind
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.system import choose_device
-from dlvr_plugin.inference.bundled_models import DEFAULT_MODEL, PREVIOUS_DEFAULT, is_steady_by_default
-from dlvr_plugin.inference.engine import EngineOptions
-from dlvr_plugin.inference.fading_windows import FADED_FRAMES, WINDOW_FRAMES
+from dlvr_plugin.tools.engine.bundled_models import DEFAULT_MODEL, PREVIOUS_DEFAULT, is_steady_by_default
+from dlvr_plugin.tools.engine.engine import EngineOptions
+from dlvr_plugin.tools.engine.fading_windows import FADED_FRAMES, WINDOW_FRAMES
 from dlvr_plugin.tools.report.preview_page import write_preview_page
 from dlvr_plugin.tools.restoration.batch import RestoreRequest
 from dlvr_plugin.tools.restoration.job import RestoreOptions, TargetSize, VideoRestoration

@@ -4,7 +4,7 @@ import argparse
 
 from dlvr_plugin.cli.arguments import reject_unused
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.inference.onnx_session import check_onnx_device
+from dlvr_plugin.tools.engine.onnx_session import check_onnx_device
 from dlvr_plugin.weights.onnx_files import is_onnx
 
 

@@ -1,1 +1,1 @@
-"""Generator loading, inference on frame sequences, and ONNX export."""
+"""Loads a generator, and runs it on the frames of a validation or test clip."""

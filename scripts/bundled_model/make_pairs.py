@@ -27,11 +27,11 @@ from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.platforms import keep_freed_memory
-from dlvr_plugin.inference import winograd
-from dlvr_plugin.inference.bundled_models import find_model
-from dlvr_plugin.inference.engine import Engine, EngineOptions, to_image
-from dlvr_plugin.inference.loading import load_generator
 from dlvr_plugin.inference.strategies import ScenePart
+from dlvr_plugin.tools.engine import winograd
+from dlvr_plugin.tools.engine.bundled_models import find_model
+from dlvr_plugin.tools.engine.engine import Engine, EngineOptions, to_image
+from dlvr_plugin.tools.engine.model_files import load_generator
 
 MIN_SIDE, MAX_SIDE = 256, 1024  # of a photograph
 TEACHER_SIDE = 288  # of the teacher's input

@@ -14,10 +14,10 @@ from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.clips.images import line_up
 from dlvr_plugin.core.command import exit_code_of
-from dlvr_plugin.inference.engine import Engine, EngineOptions, to_image
-from dlvr_plugin.inference.loading import load_model
 from dlvr_plugin.inference.strategies import ScenePart
 from dlvr_plugin.ops.resize import bicubic_downsample
+from dlvr_plugin.tools.engine.engine import Engine, EngineOptions, to_image
+from dlvr_plugin.tools.engine.model_files import load_model
 from dlvr_plugin.weights.model_zoo import resolve_weights
 
 sys.path.append(str(Path(__file__).parents[1] / 'benchmarks' / 'quality'))

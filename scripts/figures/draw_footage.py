@@ -12,7 +12,7 @@ import cv2
 import numpy as np
 
 from dlvr_plugin.cli.main import main as dlvr
-from dlvr_plugin.inference.bundled_models import DEFAULT_MODEL
+from dlvr_plugin.tools.engine.bundled_models import DEFAULT_MODEL
 from dlvr_plugin.video.reader import read_video
 
 TARGET = Path(__file__).resolve().parents[2] / 'docs/images/footage.jpg'

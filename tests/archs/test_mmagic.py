@@ -11,7 +11,7 @@ from basicsr.models.base_model import BaseModel
 from torch.testing import assert_close
 
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.inference.loading import load_generator
+from dlvr_plugin.tools.engine.model_files import load_generator
 from dlvr_plugin.weights.checkpoint import read_checkpoint, read_weights
 from tests.archs.mmagic_reference import REFERENCE, output_of, prefixed, save_mmagic, weights_of
 from tests.archs.network_options import EDVR, ICON, RRDB

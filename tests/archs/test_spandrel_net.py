@@ -8,7 +8,7 @@ import torch
 
 from dlvr_plugin import train as train_command
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.inference.loading import load_generator
+from dlvr_plugin.tools.engine.model_files import load_generator
 from tests.helpers import tiny_options, write_options
 
 RRDB = {'num_in_ch': 3, 'num_out_ch': 3, 'num_feat': 8, 'num_block': 1, 'num_grow_ch': 4}

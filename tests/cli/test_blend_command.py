@@ -5,7 +5,7 @@ import numpy as np
 import torch
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.inference.loading import load_generator
+from dlvr_plugin.tools.engine.model_files import load_generator
 from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
 from tests.tools.restoration.videos import NETWORKS, moving_images, tiny_generator
 

@@ -8,7 +8,7 @@ from spandrel.architectures.ESRGAN import ESRGAN
 
 from dlvr_plugin.archs import FRNet
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.inference.loading import load_generator
+from dlvr_plugin.tools.engine.model_files import load_generator
 from tests.helpers import Payload
 
 

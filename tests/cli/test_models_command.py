@@ -13,8 +13,8 @@ from basicsr.archs.srvgg_arch import SRVGGNetCompact
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.inference.bundled_models import bundled_models, find_model
-from dlvr_plugin.inference.loading import load_generator
+from dlvr_plugin.tools.engine.bundled_models import bundled_models, find_model
+from dlvr_plugin.tools.engine.model_files import load_generator
 from dlvr_plugin.weights.checkpoint import checkpoint_bytes
 from dlvr_plugin.weights.downloads import cached_path
 from dlvr_plugin.weights.model_zoo import MODELS, NAMED_MODELS, is_downloadable, local_file

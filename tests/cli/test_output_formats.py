@@ -5,10 +5,10 @@ from pathlib import Path
 import pytest
 import torch
 
-from dlvr_plugin.inference.loading import load_model
+from dlvr_plugin.tools.engine.model_files import load_model
 from tests.command_line import dlvr
 from tests.conftest import make_clip
-from tests.inference.onnx_exports import COMPACT, open_graph, save
+from tests.tools.engine.onnx_exports import COMPACT, open_graph, save
 
 
 @pytest.fixture(autouse=True)

@@ -11,7 +11,7 @@ from tests.cli.datasets import dataset_options
 from tests.command_line import dlvr
 from tests.conftest import make_clip
 from tests.helpers import write_video
-from tests.inference.onnx_exports import COMPACT, save
+from tests.tools.engine.onnx_exports import COMPACT, save
 from tests.tools.restoration.videos import moving_images
 
 PREPARE = '--jobs 1 --min-frames 1'

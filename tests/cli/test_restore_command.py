@@ -17,7 +17,7 @@ from spandrel.architectures.SPAN import SPAN
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.clips.png_metadata import read_profile, to_srgb, write_png
-from dlvr_plugin.inference.engine import Engine, to_image
+from dlvr_plugin.tools.engine.engine import Engine, to_image
 from dlvr_plugin.video.reader import read_frames as read_video_frames
 from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
 from tests.cli.restore_files import (
@@ -33,7 +33,7 @@ from tests.cli.restore_files import (
 from tests.clips.color_profiles import SWAPPED
 from tests.forkserver import CONTEXT
 from tests.helpers import write_options
-from tests.inference.restoring import restored
+from tests.tools.engine.restoring import restored
 from tests.tools.restoration.videos import NETWORKS, moving_images, tiny_generator
 from tests.video.ffmpeg_videos import ffmpeg
 from tests.video.flashes import clicks, write_flashes

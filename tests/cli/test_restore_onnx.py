@@ -5,7 +5,7 @@ import numpy as np
 import pytest
 
 from dlvr_plugin.cli.main import main
-from tests.inference.onnx_graphs import CUDA, fake_providers, random_clip, run_directly, write_graph
+from tests.tools.engine.onnx_graphs import CUDA, fake_providers, random_clip, run_directly, write_graph
 
 
 @pytest.fixture

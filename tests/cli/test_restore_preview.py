@@ -9,9 +9,9 @@ import numpy as np
 import pytest
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.inference.engine import Engine, to_image
+from dlvr_plugin.tools.engine.engine import Engine, to_image
 from tests.cli.restore_files import leftovers, write_frames, write_model, write_video
-from tests.inference.restoring import restored
+from tests.tools.engine.restoring import restored
 from tests.tools.restoration.videos import NETWORKS, moving_images, tiny_generator
 from tests.video.ffmpeg_videos import ffmpeg
 

@@ -12,10 +12,10 @@ import pytest
 import torch
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.inference import openvino_backend
-from dlvr_plugin.inference.bundled_models import find_model
-from dlvr_plugin.inference.engine import Engine, to_image, to_tensor
-from dlvr_plugin.inference.loading import load_generator
+from dlvr_plugin.tools.engine import openvino_backend
+from dlvr_plugin.tools.engine.bundled_models import find_model
+from dlvr_plugin.tools.engine.engine import Engine, to_image, to_tensor
+from dlvr_plugin.tools.engine.model_files import load_generator
 from dlvr_plugin.tools.restoration import autotune, job, pipeline
 from dlvr_plugin.tools.restoration.scan import find_scenes
 from dlvr_plugin.tools.restoration.sources import VideoSource
@@ -251,7 +251,7 @@ def test_subtitle_that_spans_the_start_is_shown_for_its_remaining_time(restore, 
 def test_auto_engine_times_winograd_on_an_unmeasured_cpu(restore, monkeypatch, seconds, expected):
     timings, used = {'torch': 100, 'winograd': seconds}, []
     monkeypatch.setattr('torch.backends.cpu.get_cpu_capability', lambda: 'AVX512')
-    monkeypatch.setattr('dlvr_plugin.inference.winograd.is_wide', lambda _: True)
+    monkeypatch.setattr('dlvr_plugin.tools.engine.winograd.is_wide', lambda _: True)
     monkeypatch.setattr(autotune, '_TIMING_PIXELS', 0)
     monkeypatch.setattr(autotune, 'measure_seconds', lambda engine, *_: timings[engine.options.runtime])
     monkeypatch.setattr(pipeline, '_log_estimate', lambda _, __, engine, *___: used.append(engine.options.runtime))

@@ -6,11 +6,11 @@ import torch
 
 from dlvr_plugin.cli.main import main, parse
 from dlvr_plugin.cli.restore_flags import read_options
-from dlvr_plugin.inference.engine import Engine, EngineOptions, to_image, to_tensor
 from dlvr_plugin.ops.steady import steady_step
+from dlvr_plugin.tools.engine.engine import Engine, EngineOptions, to_image, to_tensor
 from tests.cli.restore_files import read_frames, write_frames, write_model
 from tests.helpers import write_options
-from tests.inference.restoring import restored
+from tests.tools.engine.restoring import restored
 from tests.tools.restoration.videos import NETWORKS, moving_images, tiny_generator
 
 NAME = 'SRVGGNetCompact'

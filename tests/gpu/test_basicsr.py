@@ -51,7 +51,7 @@ def test_restored_frames_match_the_cpu(on_gpu, tmp_path):
 
 
 def run_checkpoint(path, name):
-    from dlvr_plugin.inference.loading import load_generator
+    from dlvr_plugin.tools.engine.model_files import load_generator
 
     net = load_generator(path).net.to('cuda')
     return output_of(lambda clip: net(clip.to('cuda')).cpu(), REFERENCE[name])

@@ -14,7 +14,7 @@ from spandrel.architectures.SwinIR import SwinIR
 
 from dlvr_plugin.archs import SpandrelNet
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.inference.loading import load_generator
+from dlvr_plugin.tools.engine.model_files import load_generator
 
 
 def x8_rrdbnet():

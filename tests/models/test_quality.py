@@ -8,10 +8,10 @@ import torch
 import torch.nn.functional as F
 from basicsr.models import build_model
 
-from dlvr_plugin.inference.bundled_models import bundled_models
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching
 from dlvr_plugin.method.recipes.bundled_t import BUNDLED_T
 from dlvr_plugin.ops.resize import bicubic_downsample
+from dlvr_plugin.tools.engine.bundled_models import bundled_models
 from dlvr_plugin.weights.checkpoint import read_checkpoint
 
 PHOTO = torch.tensor(skimage.data.gravel()).expand(1, 3, -1, -1) / 255

@@ -6,8 +6,8 @@ import pytest
 import torch
 import torch.nn.functional as F
 
-from dlvr_plugin.inference.engine import to_tensor
 from dlvr_plugin.ops.steady import block_means, is_repeat, steady_step
+from dlvr_plugin.tools.engine.engine import to_tensor
 from tests.tools.restoration.videos import moving_images
 
 

@@ -13,8 +13,8 @@ from dlvr_plugin import load_network
 from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.inference.bundled_models import find_model
-from dlvr_plugin.inference.loading import load_generator
+from dlvr_plugin.tools.engine.bundled_models import find_model
+from dlvr_plugin.tools.engine.model_files import load_generator
 from dlvr_plugin.weights.checkpoint import read_weights
 from dlvr_plugin.weights.model_zoo import MODELS, NAMED_MODELS, bundled_file
 

@@ -283,9 +283,10 @@ def _prepare_data(clips: 'Clips', scale: int) -> None:
 def _finetune(args: argparse.Namespace, clips: 'Clips') -> 'tuple[dict[Path, str], nn.Module]':
     """Return the fine-tuning files as ``{path: content}`` and the starting model. Warn about harmful settings."""
     from dlvr_plugin.core.project_root import project_root
-    from dlvr_plugin.inference.bundled_models import find_model
-    from dlvr_plugin.inference.loading import check_kind, load_model
+    from dlvr_plugin.inference.loading import check_kind
     from dlvr_plugin.options.yaml_reader import read_text
+    from dlvr_plugin.tools.engine.bundled_models import find_model
+    from dlvr_plugin.tools.engine.model_files import load_model
     from dlvr_plugin.tools.scaffold.advice import find_risks, known_degradation
     from dlvr_plugin.tools.scaffold.finetune_files import make_finetuning
     from dlvr_plugin.tools.scaffold.option_files import check_new

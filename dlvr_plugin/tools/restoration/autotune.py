@@ -19,9 +19,10 @@ from dlvr_plugin.core.errors import DataError, NonFiniteOutputError, UserError
 from dlvr_plugin.core.platforms import available_memory, measure_added_memory
 from dlvr_plugin.core.registries import is_of_plugin
 from dlvr_plugin.core.system import is_out_of_memory
-from dlvr_plugin.inference.engine import Engine, EngineOptions, Runtime
-from dlvr_plugin.inference.strategies import ScenePart, difference_of_chunks
-from dlvr_plugin.inference.tiling import ALIGNMENT
+from dlvr_plugin.inference.strategies import ScenePart
+from dlvr_plugin.tools.engine.engine import Engine, EngineOptions, Runtime
+from dlvr_plugin.tools.engine.strategies import difference_of_chunks
+from dlvr_plugin.tools.engine.tiling import ALIGNMENT
 from dlvr_plugin.tools.restoration.job import VideoRestoration
 from dlvr_plugin.tools.restoration.journal import RestoreJournal
 from dlvr_plugin.tools.restoration.main_memory import tiling_bytes

@@ -16,9 +16,9 @@ from dlvr_plugin.core.choices import Kind
 from dlvr_plugin.core.errors import DataError, InvalidValueError, NonFiniteOutputError, UserError
 from dlvr_plugin.core.platforms import FileInUseError, keep_freed_memory
 from dlvr_plugin.core.system import is_out_of_memory
-from dlvr_plugin.inference.bundled_models import find_model
-from dlvr_plugin.inference.loading import LoadedModel, load_generator, load_model
-from dlvr_plugin.inference.onnx_network import OnnxNetwork
+from dlvr_plugin.tools.engine.bundled_models import find_model
+from dlvr_plugin.tools.engine.model_files import LoadedModel, load_generator, load_model
+from dlvr_plugin.tools.engine.onnx_network import OnnxNetwork
 from dlvr_plugin.tools.restoration.discovery import find_sources
 from dlvr_plugin.tools.restoration.job import (
     RestoreOptions,

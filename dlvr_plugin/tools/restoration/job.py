@@ -10,9 +10,9 @@ from typing import Any, Literal, NamedTuple
 
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import Kind
-from dlvr_plugin.inference.bundled_models import DEFAULT_X2_MODEL, find_model
-from dlvr_plugin.inference.engine import Engine, EngineOptions
-from dlvr_plugin.inference.loading import LoadedModel, load_model
+from dlvr_plugin.tools.engine.bundled_models import DEFAULT_X2_MODEL, find_model
+from dlvr_plugin.tools.engine.engine import Engine, EngineOptions
+from dlvr_plugin.tools.engine.model_files import LoadedModel, load_model
 from dlvr_plugin.tools.restoration.output import Targets, VideoOptions, size_multiples
 from dlvr_plugin.tools.restoration.scan import Position
 from dlvr_plugin.tools.restoration.sources import FrameSource, VideoSource

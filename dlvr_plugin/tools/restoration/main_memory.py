@@ -3,7 +3,7 @@
 import math
 from itertools import pairwise
 
-from dlvr_plugin.inference.engine import Engine
+from dlvr_plugin.tools.engine.engine import Engine
 from dlvr_plugin.tools.restoration.scan import Scan
 from dlvr_plugin.tools.video_writing.encoder import Encoding, chroma_of_encoding
 

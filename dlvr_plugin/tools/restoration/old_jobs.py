@@ -8,8 +8,8 @@ from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import DEFAULT_STEADY_STRENGTH
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import hash_file
-from dlvr_plugin.inference.bundled_models import EARLIER_MODELS, PREVIOUS_DEFAULT, SMOOTH_MODEL, find_model
-from dlvr_plugin.inference.loading import LoadedModel
+from dlvr_plugin.tools.engine.bundled_models import EARLIER_MODELS, PREVIOUS_DEFAULT, SMOOTH_MODEL, find_model
+from dlvr_plugin.tools.engine.model_files import LoadedModel
 from dlvr_plugin.tools.restoration.job import VideoRestoration, load_bundled, parameters_of, without_windows
 from dlvr_plugin.tools.restoration.journal import Plan, RestoreJournal, differing, find_work, follow_link
 from dlvr_plugin.tools.restoration.sources import FrameSource, ImageSource, VideoSource

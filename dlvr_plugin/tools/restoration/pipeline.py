@@ -18,8 +18,8 @@ from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside
 from dlvr_plugin.core.platforms import keep_freed_memory
 from dlvr_plugin.core.system import is_out_of_memory
-from dlvr_plugin.inference.engine import Engine
-from dlvr_plugin.inference.loading import LoadedModel
+from dlvr_plugin.tools.engine.engine import Engine
+from dlvr_plugin.tools.engine.model_files import LoadedModel
 from dlvr_plugin.tools.restoration.autotune import (
     accepts_tiles,
     check_memory,

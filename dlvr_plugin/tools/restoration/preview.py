@@ -23,9 +23,9 @@ from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.outputs import check_not_input
 from dlvr_plugin.core.filesystem.removal import Proof, foreign_files, is_plain_file, is_temporary, remove_own
 from dlvr_plugin.core.filesystem.stamps import has_stamp
-from dlvr_plugin.inference.engine import Engine, EngineOptions, resize, to_image, to_tensor
-from dlvr_plugin.inference.loading import LoadedModel
 from dlvr_plugin.inference.strategies import ScenePart
+from dlvr_plugin.tools.engine.engine import Engine, EngineOptions, resize, to_image, to_tensor
+from dlvr_plugin.tools.engine.model_files import LoadedModel
 from dlvr_plugin.tools.restoration.autotune import choose_tiles, measure_seconds, with_runtime
 from dlvr_plugin.tools.restoration.disk_usage import (
     DiskUsage,

@@ -18,9 +18,9 @@ from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.filesystem.regular_files import read_regular
 from dlvr_plugin.core.filesystem.removal import remove_own
-from dlvr_plugin.inference.engine import Engine, resize, to_image
 from dlvr_plugin.inference.strategies import SavedState, ScenePart, SceneRestorer
-from dlvr_plugin.inference.tiling import ALIGNMENT
+from dlvr_plugin.tools.engine.engine import Engine, resize, to_image
+from dlvr_plugin.tools.engine.tiling import ALIGNMENT
 from dlvr_plugin.tools.restoration.journal import Plan, RestoreJournal, read_state, write_state
 from dlvr_plugin.tools.restoration.main_memory import HUGE_FRAME
 from dlvr_plugin.tools.restoration.output import Results

@@ -12,8 +12,8 @@ from dlvr_plugin.core.platforms import ctrl_c_hidden_from_children
 from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.core.user_modules import load_user_classes
 from dlvr_plugin.core.workers import end_with_parent, ignore_stop_signals
-from dlvr_plugin.inference.engine import Engine, EngineOptions
-from dlvr_plugin.inference.loading import LoadedModel, load_generator
+from dlvr_plugin.tools.engine.engine import Engine, EngineOptions
+from dlvr_plugin.tools.engine.model_files import LoadedModel, load_generator
 from dlvr_plugin.tools.restoration.output import Results
 from dlvr_plugin.tools.restoration.segment_loop import restore_segments
 from dlvr_plugin.tools.restoration.segments import share_of

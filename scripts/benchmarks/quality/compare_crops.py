@@ -34,13 +34,13 @@ from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.data.realistic.degradation import RealisticDegradation
-from dlvr_plugin.inference.loading import load_model
 from dlvr_plugin.metrics.dists_network import DistsDistance
 from dlvr_plugin.metrics.frames import Frame
 from dlvr_plugin.metrics.grid import grid
 from dlvr_plugin.metrics.lpips_distance import LpipsDistance
 from dlvr_plugin.metrics.psnr_ssim import psnr
 from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
+from dlvr_plugin.tools.engine.model_files import load_model
 from dlvr_plugin.video.reader import read_video
 
 CACHED = {'DISTS': 4, 'LPIPS': 4, 'LPIPS-VGG': 4, 'DINOv2': 4, 'PSNR': 2, 'Grid': 2, 'Chroma': 2, 'Drift': 2}

@@ -25,11 +25,11 @@ from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.system import has_usable_gpu
-from dlvr_plugin.inference.loading import load_model
 from dlvr_plugin.metrics.dists_network import DistsDistance
 from dlvr_plugin.metrics.lpips_distance import LpipsDistance
 from dlvr_plugin.metrics.psnr_ssim import psnr
 from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
+from dlvr_plugin.tools.engine.model_files import load_model
 
 SCALE = 4
 _SUFFIXES = ('.bmp', '.jpeg', '.jpg', '.png')

@@ -16,7 +16,7 @@ from tasks import PHOTOS, SOURCES, TASKS, Task
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
-from dlvr_plugin.inference.bundled_models import find_model
+from dlvr_plugin.tools.engine.bundled_models import find_model
 from dlvr_plugin.weights.model_zoo import BASICVSR, install_model
 
 OTHER_SOURCES = MANIFEST.with_name('sources.yml')

@@ -18,8 +18,8 @@ from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.clips.images import write_image
 from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.data.preparation.demo_clips import load_photograph
-from dlvr_plugin.inference.bundled_models import find_model
-from dlvr_plugin.inference.loading import load_generator
+from dlvr_plugin.tools.engine.bundled_models import find_model
+from dlvr_plugin.tools.engine.model_files import load_generator
 
 OPTIONS = Path(__file__).parents[3] / 'options/train/RealESRGAN/train_realesrgan_x4plus_LearnedLoss.yml'
 PHOTOS = ('astronaut', 'chelsea', 'coffee', 'motorcycle')

@@ -14,10 +14,10 @@ import cv2
 import numpy as np
 from basicsr.utils.matlab_functions import imresize
 
-from dlvr_plugin.inference.bundled_models import find_model
-from dlvr_plugin.inference.engine import Engine, EngineOptions, to_image
-from dlvr_plugin.inference.loading import load_generator
 from dlvr_plugin.inference.strategies import ScenePart
+from dlvr_plugin.tools.engine.bundled_models import find_model
+from dlvr_plugin.tools.engine.engine import Engine, EngineOptions, to_image
+from dlvr_plugin.tools.engine.model_files import load_generator
 
 CLIPS = {'tripod': ('goat', 'dance-twirl'), 'moving': ('camel', 'dance-twirl', 'goat')}
 HEADER = 'psnr,worst_psnr,largest_step,median_step'

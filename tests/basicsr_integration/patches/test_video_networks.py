@@ -7,9 +7,9 @@ from basicsr.models.base_model import BaseModel
 from torch.testing import assert_close
 
 from dlvr_plugin.archs import spec_of
-from dlvr_plugin.inference.loading import load_generator
 from dlvr_plugin.ops.deform_conv import modulated_deform_conv
 from dlvr_plugin.ops.flow import warp
+from dlvr_plugin.tools.engine.model_files import load_generator
 from tests.archs.network_options import EDVR, GENERATORS, ICON
 from tests.warm_python import run_python
 

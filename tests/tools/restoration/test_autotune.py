@@ -4,8 +4,9 @@ import pytest
 import torch
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.inference.engine import Engine, EngineOptions
-from dlvr_plugin.inference.strategies import OverlappingChunks, difference_of_chunks
+from dlvr_plugin.inference.strategies import OverlappingChunks
+from dlvr_plugin.tools.engine.engine import Engine, EngineOptions
+from dlvr_plugin.tools.engine.strategies import difference_of_chunks
 from dlvr_plugin.tools.restoration import autotune
 from dlvr_plugin.tools.restoration.autotune import choose_tiles, measure_chunks, measure_overlap
 from dlvr_plugin.tools.restoration.discovery import find_sources

@@ -9,9 +9,9 @@ import pytest
 import torch
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.inference import engine as engine_module
-from dlvr_plugin.inference.engine import Engine, EngineOptions
 from dlvr_plugin.inference.strategies import OverlappingChunks, ScenePart
+from dlvr_plugin.tools.engine import engine as engine_module
+from dlvr_plugin.tools.engine.engine import Engine, EngineOptions
 from dlvr_plugin.tools.restoration import autotune
 from dlvr_plugin.tools.restoration.discovery import find_sources
 from dlvr_plugin.tools.restoration.scan import Scan

@@ -6,7 +6,7 @@ import torch
 import torch.nn.functional as F
 from torch import nn
 
-from tests.inference.onnx_exports import open_graph
+from tests.tools.engine.onnx_exports import open_graph
 
 onnxruntime = pytest.importorskip('onnxruntime')
 CUDA, DML, COREML, CPU = (f'{name}ExecutionProvider' for name in ('CUDA', 'Dml', 'CoreML', 'CPU'))

@@ -19,7 +19,7 @@ from dlvr_plugin.core.version import __version__
 from dlvr_plugin.weights.checkpoint import write_checkpoint
 from tests.archs.network_options import EDVR, GENERATORS, SWINIR
 from tests.helpers import write_options
-from tests.inference.onnx_exports import (
+from tests.tools.engine.onnx_exports import (
     COMPACT,
     FAST,
     export,

@@ -3,8 +3,8 @@
 import pytest
 import torch
 
-from dlvr_plugin.inference import openvino_backend
-from dlvr_plugin.inference.onnx_export import OnnxStep, build_graph, check_graph
+from dlvr_plugin.tools.engine import openvino_backend
+from dlvr_plugin.tools.engine.onnx_export import OnnxStep, build_graph, check_graph
 from tests.tools.restoration.videos import tiny_generator
 
 

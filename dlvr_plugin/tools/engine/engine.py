@@ -25,24 +25,18 @@ from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, POSITIVE, Range, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError, NonFiniteOutputError, UserError
 from dlvr_plugin.core.system import name_device
-from dlvr_plugin.inference import openvino_backend, winograd
-from dlvr_plugin.inference.fading_windows import FadingWindows
 from dlvr_plugin.inference.feature_cache import WindowCache
 from dlvr_plugin.inference.loading import LoadedGenerator
-from dlvr_plugin.inference.onnx_network import OnnxNetwork
 from dlvr_plugin.inference.padding import crop_result, pad_frames
-from dlvr_plugin.inference.repeats import SkipRepeats
-from dlvr_plugin.inference.strategies import (
-    OverlappingChunks,
-    Padding,
-    ScenePart,
-    SceneRestorer,
-    SlidingWindow,
-    StepByStep,
-)
-from dlvr_plugin.inference.tiling import ALIGNMENT, Tile, Tiled, blending_weights, tiles_of
+from dlvr_plugin.inference.strategies import OverlappingChunks, Padding, ScenePart, SceneRestorer
 from dlvr_plugin.ops.nested_tensors import for_each_tensor
 from dlvr_plugin.ops.steady import steady_step
+from dlvr_plugin.tools.engine import openvino_backend, winograd
+from dlvr_plugin.tools.engine.fading_windows import FadingWindows
+from dlvr_plugin.tools.engine.onnx_network import OnnxNetwork
+from dlvr_plugin.tools.engine.repeats import SkipRepeats
+from dlvr_plugin.tools.engine.strategies import SlidingWindow, StepByStep
+from dlvr_plugin.tools.engine.tiling import ALIGNMENT, Tile, Tiled, blending_weights, tiles_of
 
 Way = Literal['frames', 'windows', 'steps', 'chunks']  # the inference strategy
 Runtime = Literal['torch', 'openvino', 'winograd', 'auto']  # auto: a faster backend if one suits the network

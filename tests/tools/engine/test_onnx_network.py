@@ -10,11 +10,11 @@ from torch import nn
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
-from dlvr_plugin.inference.engine import Engine, EngineOptions
-from dlvr_plugin.inference.loading import load_generator, load_model
 from dlvr_plugin.inference.strategies import ScenePart
-from tests.inference.onnx_exports import COMPACT, FAST, export, open_graph, restore_in_onnx, save, windows_of
-from tests.inference.onnx_graphs import (
+from dlvr_plugin.tools.engine.engine import Engine, EngineOptions
+from dlvr_plugin.tools.engine.model_files import load_generator, load_model
+from tests.tools.engine.onnx_exports import COMPACT, FAST, export, open_graph, restore_in_onnx, save, windows_of
+from tests.tools.engine.onnx_graphs import (
     COREML,
     CPU,
     CUDA,

@@ -8,10 +8,10 @@ import pytest
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.data.preparation.demo_clips import load_photograph
-from dlvr_plugin.inference.bundled_models import find_model
+from dlvr_plugin.tools.engine.bundled_models import find_model
 from tests.benchmarks.scripts import import_script
 from tests.cli.restore_files import read_frames, write_frames
-from tests.inference.restoring import film, restore
+from tests.tools.engine.restoring import film, restore
 
 degrade = import_script('restore_settings').degrade
 

@@ -12,7 +12,7 @@ from torch import Tensor
 
 from dlvr_plugin.core.errors import NonFiniteOutputError
 from dlvr_plugin.inference.strategies import ScenePart, SceneRestorer
-from dlvr_plugin.inference.tiling import Tile
+from dlvr_plugin.tools.engine.tiling import Tile
 
 WINDOW_FRAMES, FADED_FRAMES = 16, 4
 """The defaults of ``dlvr restore``, chosen with scripts/benchmarks/quality/window_lengths.py."""

@@ -10,11 +10,11 @@ from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.inference.engine import Engine, EngineOptions
 from dlvr_plugin.inference.loading import LoadedGenerator
 from dlvr_plugin.inference.strategies import ScenePart
+from dlvr_plugin.tools.engine.engine import Engine, EngineOptions
 from tests.cli.restore_files import write_frames, write_model
-from tests.inference.restoring import restored
+from tests.tools.engine.restoring import restored
 from tests.tools.restoration.videos import tiny_generator
 from tests.video.ffmpeg_videos import make_video, read_by_ffmpeg
 

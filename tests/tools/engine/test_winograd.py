@@ -6,10 +6,10 @@ from basicsr.archs import build_network
 
 from dlvr_plugin.archs import spec_of
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.inference import winograd
-from dlvr_plugin.inference.engine import Engine, EngineOptions
 from dlvr_plugin.inference.loading import LoadedGenerator
-from tests.inference.restoring import restored
+from dlvr_plugin.tools.engine import winograd
+from dlvr_plugin.tools.engine.engine import Engine, EngineOptions
+from tests.tools.engine.restoring import restored
 from tests.tools.restoration.videos import moving_images, tiny_generator
 
 
@@ -66,5 +66,5 @@ def test_recurrent_network_is_rejected():
 @pytest.mark.parametrize(('cpu', 'expected'), [('AVX2', 'winograd'), ('AVX512', 'torch')])
 def test_wide_network_never_gets_openvino(monkeypatch, cpu, expected):
     monkeypatch.setattr(torch.backends.cpu, 'get_cpu_capability', lambda: cpu)
-    monkeypatch.setattr('dlvr_plugin.inference.openvino_backend.is_installed', lambda: True)
+    monkeypatch.setattr('dlvr_plugin.tools.engine.openvino_backend.is_installed', lambda: True)
     assert Engine(wide_generator()).likely_fastest() == expected

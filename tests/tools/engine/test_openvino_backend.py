@@ -6,10 +6,10 @@ import pytest
 import torch
 
 from dlvr_plugin.core.errors import UserError
-from dlvr_plugin.inference import openvino_backend
-from dlvr_plugin.inference.engine import Engine, EngineOptions, to_tensor
-from dlvr_plugin.inference.onnx_export import OnnxStep
 from dlvr_plugin.inference.strategies import ScenePart
+from dlvr_plugin.tools.engine import openvino_backend
+from dlvr_plugin.tools.engine.engine import Engine, EngineOptions, to_tensor
+from dlvr_plugin.tools.engine.onnx_export import OnnxStep
 from tests.helpers import REPOSITORY
 from tests.tools.restoration.videos import moving_images, tiny_generator
 from tests.warm_python import run_python
@@ -85,7 +85,7 @@ def test_auto_runtime_uses_pytorch_if_openvino_would_be_slower(monkeypatch):
 def test_freeing_network_in_another_thread_does_not_break_signal_handling():
     code = """
 import signal, subprocess, threading
-from dlvr_plugin.inference import openvino_backend
+from dlvr_plugin.tools.engine import openvino_backend
 from tests.tools.restoration.videos import tiny_generator
 signal.signal(signal.SIGCHLD, lambda *_: None)
 kept = [openvino_backend.make(tiny_generator('SRVGGNetCompact'))]

@@ -12,11 +12,11 @@ from basicsr.data import build_dataset
 from dlvr_plugin.archs import spec_of
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.evaluation.validation_frames import restore_frames
-from dlvr_plugin.inference.engine import Engine, EngineOptions, resize, to_image, to_tensor
 from dlvr_plugin.inference.loading import LoadedGenerator
-from dlvr_plugin.inference.tiling import spans
-from tests.inference.restoring import restored
+from dlvr_plugin.tools.engine.engine import Engine, EngineOptions, resize, to_image, to_tensor
+from dlvr_plugin.tools.engine.tiling import spans
 from tests.models.conftest import TinyImageNet
+from tests.tools.engine.restoring import restored
 from tests.tools.restoration.videos import NETWORKS, host_model_of, moving_images, tiny_generator
 
 

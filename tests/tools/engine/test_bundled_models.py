@@ -14,13 +14,13 @@ from basicsr.utils.matlab_functions import imresize
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.data.realistic import RealisticDegradation
-from dlvr_plugin.inference.bundled_models import bundled_models, find_model
-from dlvr_plugin.inference.engine import to_image
+from dlvr_plugin.tools.engine.bundled_models import bundled_models, find_model
+from dlvr_plugin.tools.engine.engine import to_image
 from dlvr_plugin.weights.lpips_network import load_lpips_network
 from dlvr_plugin.weights.model_zoo import MODELS
 from tests.cli.restore_files import read_frames, write_frames
 from tests.helpers import TEST_DATA, VID4, needs_data
-from tests.inference.restoring import engine_of, film, restore, restored
+from tests.tools.engine.restoring import engine_of, film, restore, restored
 
 ALEXNET = TEST_DATA / 'weights/alexnet_features.pth'
 needs_vid4, needs_lpips = needs_data(VID4), needs_data(ALEXNET)

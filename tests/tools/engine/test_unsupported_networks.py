@@ -10,9 +10,10 @@ from safetensors import safe_open
 
 from dlvr_plugin.archs.spec import ArchSpec
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.inference.engine import Engine
-from dlvr_plugin.inference.loading import LoadedGenerator, load_generator, load_model
+from dlvr_plugin.inference.loading import LoadedGenerator
 from dlvr_plugin.inference.strategies import ScenePart
+from dlvr_plugin.tools.engine.engine import Engine
+from dlvr_plugin.tools.engine.model_files import load_generator, load_model
 from dlvr_plugin.tools.restoration.job import RestoreOptions, parameters_of
 from dlvr_plugin.weights.model_zoo import bundled_file
 from tests.command_line import dlvr

@@ -9,9 +9,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from dlvr_plugin.core.errors import NonFiniteOutputError
-from dlvr_plugin.inference.fading_windows import FadingWindows
 from dlvr_plugin.inference.strategies import OverlappingChunks, ScenePart
-from dlvr_plugin.inference.tiling import balanced_spans, blending_weights, spans, tiles_of
+from dlvr_plugin.tools.engine.fading_windows import FadingWindows
+from dlvr_plugin.tools.engine.tiling import balanced_spans, blending_weights, spans, tiles_of
 
 quick = settings(max_examples=60, deadline=None, derandomize=True, database=None)
 LAYOUT = tiles_of((10, 14), 8, 2, 1, balanced=True)

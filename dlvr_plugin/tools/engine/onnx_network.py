@@ -17,8 +17,8 @@ from torch import Tensor, nn
 from dlvr_plugin.archs import NetworkSpec
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.inference.onnx_session import FLOAT_TYPES, GraphError, OnnxSession
-from dlvr_plugin.inference.tiling import Tile, spans, weights_of
+from dlvr_plugin.tools.engine.onnx_session import FLOAT_TYPES, GraphError, OnnxSession
+from dlvr_plugin.tools.engine.tiling import Tile, spans, weights_of
 
 _CHANNELS = 3
 _MULTIPLES = (1, 2, 3, 4, 6, 7, 8, 12, 16, 32, 64, 128)  # typical strides and attention window sizes
