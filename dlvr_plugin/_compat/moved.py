@@ -20,6 +20,7 @@ PACKAGES = {name: f'tools.{name}' for name in ('report', 'restoration', 'survey'
 
 MODULES = {  # old module -> new module, or several space-separated modules if it was split
     '_compat.old_jobs': 'tools.restoration.old_jobs',
+    'archs.conversion': 'tools.conversion.published_weights',
     'archs.framework_specs': 'archs.basicsr_specs',
     'archs.loss_net_arch': 'method.paper.loss_network',
     'archs.temporal_conv': 'method.paper.temporal_conv',
@@ -101,7 +102,7 @@ MODULES = {  # old module -> new module, or several space-separated modules if i
     'core.run_folder': 'core.filesystem.run_folder',
     'core.stamps': 'core.filesystem.stamps',
     'core.tagged_png': 'clips.png_metadata',
-    'core.tensorflow_checkpoint': 'weights.tensorflow_reader',
+    'core.tensorflow_checkpoint': 'tools.conversion.tensorflow_reader',
     'core.training_states': 'weights.training_state',
     'core.warping': 'ops.flow',
     'data.alignment': 'data.preparation.integrity',
@@ -111,8 +112,9 @@ MODULES = {  # old module -> new module, or several space-separated modules if i
     'data.frame_sources': 'data.preparation.frame_sources',
     'data.framework_datasets': 'basicsr_integration.patches.raw_records',
     'data.framework_sets': 'data.dataset_checks',
+    'data.image_set_checks': 'cli.data.image_set_checks',
     'data.item_loader': 'core.workers',
-    'data.option_datasets': 'options.datasets_of_files',
+    'data.option_datasets': 'cli.data.datasets_of_files',
     'data.prepare': 'data.preparation.build',
     'data.processing': 'data.preparation.items',
     'data.restored_clips': 'clips.clip_reader',
@@ -209,6 +211,7 @@ MODULES = {  # old module -> new module, or several space-separated modules if i
     'options.check': 'options.find_problems',
     'options.checks': 'options.find_problems',
     'options.consistency': 'options.find_problems',
+    'options.datasets_of_files': 'cli.data.datasets_of_files',
     'options.json_schema': 'tools.scaffold.schema_export',
     'options.signatures': 'options.declare',
     'options.write': 'tools.scaffold.schema_export',
@@ -280,6 +283,9 @@ MODULES = {  # old module -> new module, or several space-separated modules if i
     'video.muxer': 'tools.video_writing.muxer',
     'video.streams': 'tools.video_writing.streams',
     'video.trial': 'tools.video_writing.trial',
+    'weights.blend': 'tools.conversion.blend',
+    'weights.exported': 'tools.conversion.exported',
+    'weights.tensorflow_reader': 'tools.conversion.tensorflow_reader',
 }
 
 NAMES = {  # old name -> new name, for objects that were renamed or moved out of a module that still exists
@@ -293,8 +299,8 @@ NAMES = {  # old name -> new name, for objects that were renamed or moved out of
         for module in ('basicsr_integration.scripts', 'basicsr_scripts')
         for name in ('find_loop_options', 'is_mentioned', 'reject_loop_options', 'source_of_model')
     },
-    'cli.blend.blend': 'weights.blend.blend',
-    'cli.export.is_exported_weights': 'weights.exported.is_exported_weights',
+    'cli.blend.blend': 'tools.conversion.blend.blend',
+    'cli.export.is_exported_weights': 'tools.conversion.exported.is_exported_weights',
     'clips.clip_folders.check_one_kind': '_compat.clip_folders.check_one_kind',
     'clips.clip_folders.list_videos': '_compat.clip_folders.list_videos',
     'core.command.project_root': 'core.project_root.project_root',

@@ -37,7 +37,7 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
     from dlvr_plugin.core.filesystem.outputs import check_output
     from dlvr_plugin.core.filesystem.stamps import stamp
-    from dlvr_plugin.weights.blend import blend
+    from dlvr_plugin.tools.conversion.blend import blend
     from dlvr_plugin.weights.checkpoint import is_own_weight_file
 
     if not 0 <= args.share <= 1:

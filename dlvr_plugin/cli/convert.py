@@ -41,10 +41,10 @@ def add_parser(groups: Any) -> None:
 def run(args: argparse.Namespace) -> None:
     """Write the converted checkpoint and print the ``network_g`` options needed to load it."""
     from dlvr_plugin.archs import spec_of
-    from dlvr_plugin.archs.conversion import convert
     from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
     from dlvr_plugin.core.filesystem.outputs import check_output
     from dlvr_plugin.core.filesystem.stamps import stamp
+    from dlvr_plugin.tools.conversion.published_weights import convert
     from dlvr_plugin.weights.checkpoint import DESCRIPTION, checkpoint_bytes, describe_network, is_own_weight_file
     from dlvr_plugin.weights.mmagic_format import to_mmagic
     from dlvr_plugin.weights.onnx_files import reject_onnx

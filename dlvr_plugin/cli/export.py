@@ -82,13 +82,13 @@ def run(args: argparse.Namespace) -> None:
 
     from dlvr_plugin.core.filesystem.files import make_folder
     from dlvr_plugin.core.filesystem.outputs import check_output
+    from dlvr_plugin.tools.conversion.exported import is_exported_weights
     from dlvr_plugin.weights.checkpoint import (
         description_in,
         key_to_restore_with,
         read_checkpoint,
         weights_in,
     )
-    from dlvr_plugin.weights.exported import is_exported_weights
     from dlvr_plugin.weights.mmagic_format import PARAM_KEYS, from_mmagic, is_whole_model
     from dlvr_plugin.weights.onnx_files import is_onnx, reject_onnx
 
@@ -143,8 +143,8 @@ def _write(
     from dlvr_plugin.cli.output_names import warn_about_format
     from dlvr_plugin.core.filesystem.files import write_atomic
     from dlvr_plugin.core.filesystem.outputs import write_outputs
+    from dlvr_plugin.tools.conversion.exported import EXPORT, PYTORCH_SUFFIXES, is_exported_weights
     from dlvr_plugin.weights.checkpoint import DESCRIPTION, checkpoint_bytes
-    from dlvr_plugin.weights.exported import EXPORT, PYTORCH_SUFFIXES, is_exported_weights
 
     if by_name and target.suffix.lower() in PYTORCH_SUFFIXES:
         content = {'params': weights, EXPORT: metadata, **({DESCRIPTION: description} if description else {})}

@@ -9,10 +9,10 @@ import torch
 import torch.nn.functional as F
 
 from dlvr_plugin.archs import RRN
-from dlvr_plugin.archs.conversion import convert
 from dlvr_plugin.core.errors import CheckpointError
+from dlvr_plugin.tools.conversion.published_weights import convert
 from tests.archs.fingerprints import frames, with_formula_weights
-from tests.weights import tensorflow_writer
+from tests.tools.conversion import tensorflow_writer
 
 
 def published_step(weights, previous, frame, hidden):

@@ -94,7 +94,7 @@ def _build_from_file(path: Path, imports: Sequence[str]) -> Any:
     from basicsr.data import build_dataset
 
     from dlvr_plugin.basicsr_integration import apply_patches
-    from dlvr_plugin.options.datasets_of_files import read_datasets
+    from dlvr_plugin.cli.data.datasets_of_files import read_datasets
 
     apply_patches()
     for phase, scale, dataset in read_datasets(path, imports):

@@ -16,6 +16,7 @@ from dlvr_plugin.core.choices import Kind
 from dlvr_plugin.core.errors import DataError, InvalidValueError, NonFiniteOutputError, UserError
 from dlvr_plugin.core.platforms import FileInUseError, keep_freed_memory
 from dlvr_plugin.core.system import is_out_of_memory
+from dlvr_plugin.tools.conversion.blend import blend
 from dlvr_plugin.tools.engine.bundled_models import find_model
 from dlvr_plugin.tools.engine.model_files import LoadedModel, load_generator, load_model
 from dlvr_plugin.tools.engine.onnx_network import OnnxNetwork
@@ -39,7 +40,6 @@ from dlvr_plugin.tools.restoration.provenance import Mark, mark_of, read_mark
 from dlvr_plugin.tools.restoration.scan import Position
 from dlvr_plugin.tools.restoration.sources import FrameSource
 from dlvr_plugin.video.reader import VIDEO_SUFFIXES
-from dlvr_plugin.weights.blend import blend
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -8,11 +8,11 @@ import torch
 from basicsr.archs import build_network
 
 from dlvr_plugin.archs import STFAN, FRNet
-from dlvr_plugin.archs.conversion import convert
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.weights import tensorflow_reader
+from dlvr_plugin.tools.conversion import tensorflow_reader
+from dlvr_plugin.tools.conversion.published_weights import convert
 from tests.archs.fingerprints import assert_fingerprint, frames, with_formula_weights
-from tests.weights import tensorflow_writer
+from tests.tools.conversion import tensorflow_writer
 
 
 def loaded(converted):

@@ -7,8 +7,8 @@ import pytest
 import torch
 
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.weights.tensorflow_reader import read_tensorflow_checkpoint
-from tests.weights import tensorflow_writer as writer
+from dlvr_plugin.tools.conversion.tensorflow_reader import read_tensorflow_checkpoint
+from tests.tools.conversion import tensorflow_writer as writer
 
 
 def make_variables():

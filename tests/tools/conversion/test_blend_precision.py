@@ -5,7 +5,7 @@ import io
 import pytest
 import torch
 
-from dlvr_plugin.weights.blend import blend
+from dlvr_plugin.tools.conversion.blend import blend
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,1 @@
+"""Converts and blends weight files, for ``dlvr convert``, ``dlvr blend`` and ``dlvr export``."""
