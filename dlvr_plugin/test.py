@@ -11,6 +11,7 @@ from dlvr_plugin.core.project_root import project_root
 from dlvr_plugin.core.run_resources import RUN_RESOURCES
 from dlvr_plugin.evaluation.test_run import test
 from dlvr_plugin.options.parse import parse_options, process_group
+from dlvr_plugin.tools.scoring.next_command import suggest_evaluation
 
 
 def main(argv: Sequence[str] | None = None) -> int:
@@ -33,7 +34,7 @@ def _run(argv: Sequence[str] | None) -> None:
     keep_freed_memory()
     with process_group(), RUN_RESOURCES:
         opt, args = parse_options(project_root(), is_train=False, argv=argv)
-        test(opt, args.given)
+        test(opt, args.given, suggest_evaluation)
 
 
 if __name__ == '__main__':

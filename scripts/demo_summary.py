@@ -15,7 +15,7 @@ from dlvr_plugin.clips.images import draw_label, image_bytes, line_up
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.platforms import IS_WINDOWS
-from dlvr_plugin.evaluation.evaluation_file import read_evaluation
+from dlvr_plugin.tools.scoring.evaluation_file import read_evaluation
 
 Means = dict[str, dict[str, float]]  # by method and metric
 EVALUATION, PICTURE, VIDEO = Path('results/demo_video'), Path('results/demo.png'), Path('results/demo.mp4')

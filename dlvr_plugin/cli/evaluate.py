@@ -29,9 +29,9 @@ from dlvr_plugin.options.arguments import input_path, input_text
 
 if TYPE_CHECKING:
     from dlvr_plugin.clips.clip_reader import ClipReader
-    from dlvr_plugin.evaluation.compared_clips import ComparedClips
     from dlvr_plugin.metrics.spec import MetricSpec
     from dlvr_plugin.metrics.weights import MetricNetwork
+    from dlvr_plugin.tools.scoring.compared_clips import ComparedClips
 
 _JOURNAL = '.measured.jsonl'
 _BICUBIC = 'bicubic'
@@ -157,12 +157,12 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_inside
     from dlvr_plugin.core.log import shows_next_steps
     from dlvr_plugin.core.system import choose_device
-    from dlvr_plugin.evaluation.evaluation_run import EvaluationRun
     from dlvr_plugin.evaluation.shifts import describe_shifts
     from dlvr_plugin.metrics import METRICS
     from dlvr_plugin.metrics.spec import check_metrics, check_references
     from dlvr_plugin.tools.report.evaluation_folder import check_folder, write_evaluation
     from dlvr_plugin.tools.report.evaluation_tables import format_terminal
+    from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
 
     check_least(args, 1, 'jobs')
     device = choose_device(args.device, '--device')
@@ -218,8 +218,8 @@ def _open_clips(
     """Open the ground truth, the input and the results, and pair their clips."""
     from dlvr_plugin.cli.resolve import parse_results
     from dlvr_plugin.clips.related_clips import open_related
-    from dlvr_plugin.evaluation.compared_clips import ComparedClips, assign_reading, check_dynamic_range, pair_clips
     from dlvr_plugin.metrics import METRICS
+    from dlvr_plugin.tools.scoring.compared_clips import ComparedClips, assign_reading, check_dynamic_range, pair_clips
 
     reading = read_video_flags(args)
     open_clips = partial(ComparedClips, allow_cut_videos=args.allow_cut_videos)
@@ -257,9 +257,9 @@ def _make_bicubic(
 ) -> 'ClipReader':
     """Upscale the input clips with bicubic interpolation, save them, and return their reader."""
     from dlvr_plugin.core.filesystem.outputs import check_not_input
-    from dlvr_plugin.evaluation.bicubic import enlarge_clips, find_scale
-    from dlvr_plugin.evaluation.clip_matching import Reference, match_clips
-    from dlvr_plugin.evaluation.compared_clips import ComparedClips
+    from dlvr_plugin.tools.scoring.bicubic import enlarge_clips, find_scale
+    from dlvr_plugin.tools.scoring.clip_matching import Reference, match_clips
+    from dlvr_plugin.tools.scoring.compared_clips import ComparedClips
 
     if lq is None or args.out is None:
         raise InvalidValueError('--bicubic requires --input (the clips to upscale) and --out (where to save them).')

@@ -9,7 +9,7 @@ from dlvr_plugin.core.choices import ImageFormat
 from dlvr_plugin.options.arguments import input_path
 
 if TYPE_CHECKING:
-    from dlvr_plugin.evaluation.evaluation_file import Evaluation
+    from dlvr_plugin.tools.scoring.evaluation_file import Evaluation
 
 
 def add_parser(commands: Any) -> None:

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.evaluation.evaluation_file import GROUND_TRUTH
 from dlvr_plugin.options.arguments import split_named_path
+from dlvr_plugin.tools.scoring.evaluation_file import GROUND_TRUTH
 
 
 def parse_results(items: Sequence[str]) -> dict[str, Path]:

@@ -1,1 +1,1 @@
-"""Evaluation of restored clips and validation of models. Both use the same protocol and metric implementations."""
+"""The validation and test loop, and the evaluation protocol."""

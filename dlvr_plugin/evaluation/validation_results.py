@@ -12,8 +12,8 @@ from basicsr.utils import get_root_logger
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.files import write_atomic
 from dlvr_plugin.core.filesystem.regular_files import read_json
-from dlvr_plugin.evaluation.bootstrap import mean_over_clips
-from dlvr_plugin.evaluation.evaluation_file import format_json
+from dlvr_plugin.evaluation.averages import mean_over_clips
+from dlvr_plugin.evaluation.json_text import format_json
 from dlvr_plugin.evaluation.measuring import Measurement
 from dlvr_plugin.evaluation.validation_metrics import describe_protocol, direction_of
 from dlvr_plugin.evaluation.validation_pictures import as_tag

@@ -9,8 +9,8 @@ import pytest
 from basicsr.metrics import calculate_psnr
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.evaluation.evaluated_clips import open_all
-from dlvr_plugin.evaluation.evaluation_file import read_evaluation
+from dlvr_plugin.tools.scoring.evaluated_clips import open_all
+from dlvr_plugin.tools.scoring.evaluation_file import read_evaluation
 from tests.conftest import make_clip
 from tests.helpers import write_video
 from tests.video.field_videos import FILM, FLAGGED, LOSSLESS, NTSC, weave, write

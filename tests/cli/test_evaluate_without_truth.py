@@ -14,8 +14,8 @@ from basicsr.utils.matlab_functions import imresize
 from dlvr_plugin.cli import figure_frames
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.clips.clip_reader import ClipReader
-from dlvr_plugin.evaluation.evaluation_file import read_evaluation
 from dlvr_plugin.metrics import consistency, flicker, sharpness
+from dlvr_plugin.tools.scoring.evaluation_file import read_evaluation
 from tests.conftest import make_clip
 from tests.helpers import make_lmdb, make_lq, write_video
 
@@ -109,7 +109,7 @@ def test_changing_input_invalidates_cached_metrics(folders, monkeypatch):
     assert evaluate(folders, '--metrics', *METRICS) == 0
     first = (folders / 'out/metrics.json').read_text(encoding='utf-8')
     with monkeypatch.context() as patch:
-        patch.setattr('dlvr_plugin.evaluation.parts.measure_frames', None)
+        patch.setattr('dlvr_plugin.tools.scoring.parts.measure_frames', None)
         assert evaluate(folders, '--metrics', *METRICS) == 0
     assert (folders / 'out/metrics.json').read_text(encoding='utf-8') == first
     changed = folders / 'lq/a/00000003.png'

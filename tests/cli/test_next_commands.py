@@ -7,7 +7,7 @@ import cv2
 import pytest
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.evaluation.evaluation_file import read_evaluation
+from dlvr_plugin.tools.scoring.evaluation_file import read_evaluation
 from tests.conftest import make_clip
 from tests.helpers import make_lq, split_command, tiny_options, write_options, write_video
 from tests.tools.survey.helpers import PAIR, write_evaluation

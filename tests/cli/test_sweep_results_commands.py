@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.evaluation.evaluation_file import read_evaluation
+from dlvr_plugin.tools.scoring.evaluation_file import read_evaluation
 from dlvr_plugin.tools.sweep.sweep_folder import write_sweep
 from tests.tools.report.conftest import METHODS, evaluation_folder  # noqa: F401
 from tests.tools.sweep.inputs import write_scalars

@@ -19,7 +19,6 @@ from torch.utils.data import DataLoader
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.errors import DataError, StopRequested, UserError
 from dlvr_plugin.core.stop_request import StopRequest
-from dlvr_plugin.evaluation.evaluation_run import EvaluationRun
 from dlvr_plugin.evaluation.measuring import Measurement
 from dlvr_plugin.evaluation.protocol import Protocol
 from dlvr_plugin.evaluation.validation import validate
@@ -29,6 +28,7 @@ from dlvr_plugin.metrics.dists_network import DISTS_WEIGHTS
 from dlvr_plugin.metrics.lpips_distance import LPIPS_WEIGHTS, LpipsDistance
 from dlvr_plugin.metrics.psnr_ssim import psnr
 from dlvr_plugin.metrics.tof import tof
+from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
 from tests.evaluation.inputs import Images
 from tests.evaluation.validated_models import METRICS, make_model, make_options
 from tests.helpers import make_test_set

@@ -17,9 +17,10 @@ from dlvr_plugin import train
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.filesystem.outputs import MANIFEST
-from dlvr_plugin.evaluation.evaluation_file import format_json, read_evaluation
+from dlvr_plugin.evaluation.json_text import format_json
 from dlvr_plugin.tools.report.evaluation_folder import write_evaluation
 from dlvr_plugin.tools.report.evaluation_tables import format_csv, format_markdown
+from dlvr_plugin.tools.scoring.evaluation_file import read_evaluation
 from dlvr_plugin.tools.sweep.cases import make_plan
 from dlvr_plugin.tools.sweep.measure_run import measure_run
 from dlvr_plugin.tools.sweep.recorded_runs import join_recorded

@@ -34,7 +34,8 @@ def _test(option_file: Path) -> None:
     from dlvr_plugin.core.run_resources import RUN_RESOURCES
     from dlvr_plugin.evaluation.test_run import test
     from dlvr_plugin.options.parse import parse_options, process_group
+    from dlvr_plugin.tools.scoring.next_command import suggest_evaluation
 
     with process_group(), RUN_RESOURCES:
         opt, args = parse_options(project_root(), is_train=False, argv=['-opt', str(option_file)])
-        test(opt, args.given)
+        test(opt, args.given, suggest_evaluation)

@@ -12,7 +12,6 @@ from matplotlib.lines import Line2D
 from matplotlib.text import Text
 from matplotlib.ticker import EngFormatter, MaxNLocator
 
-from dlvr_plugin.evaluation.evaluation_file import MetricEntry
 from dlvr_plugin.tools.report.checkpoint_names import Checkpoint, parse_checkpoint
 from dlvr_plugin.tools.report.figure_style import (
     COLORS,
@@ -25,6 +24,7 @@ from dlvr_plugin.tools.report.figure_style import (
     new_figure,
 )
 from dlvr_plugin.tools.report.training_log import Series, short_name, smooth
+from dlvr_plugin.tools.scoring.evaluation_file import MetricEntry
 
 _PANEL_HEIGHT = 1.65  # inches
 _LOG_RANGE = 100  # use a log axis if max / min exceeds this ratio

@@ -4,8 +4,9 @@ from pathlib import Path
 
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.outputs import check_output, has_manifest, write_outputs
-from dlvr_plugin.evaluation.evaluation_file import FILE_NAME, Evaluation, format_json, read_evaluation, update_wording
+from dlvr_plugin.evaluation.json_text import format_json
 from dlvr_plugin.tools.report.evaluation_tables import format_csv, format_latex, format_markdown
+from dlvr_plugin.tools.scoring.evaluation_file import FILE_NAME, Evaluation, read_evaluation, update_wording
 
 _FORMATS = {'metrics.csv': format_csv, 'table.md': format_markdown, 'table.tex': format_latex, FILE_NAME: format_json}
 

@@ -2,8 +2,6 @@
 
 from collections.abc import Mapping, Sequence
 
-from dlvr_plugin.evaluation.bootstrap import MIN_CLIPS
-from dlvr_plugin.evaluation.evaluation_file import Evaluation
 from dlvr_plugin.evaluation.protocol import format_protocol
 from dlvr_plugin.tools.report.table_formats import (
     LATEX,
@@ -19,6 +17,8 @@ from dlvr_plugin.tools.report.table_formats import (
     mark_ranks,
 )
 from dlvr_plugin.tools.report.text_table import format_table
+from dlvr_plugin.tools.scoring.bootstrap import MIN_CLIPS
+from dlvr_plugin.tools.scoring.evaluation_file import Evaluation
 
 
 def format_terminal(evaluation: Evaluation, *, styled: bool = True) -> str:

@@ -7,8 +7,9 @@ from pathlib import Path
 from typing import Any
 
 from dlvr_plugin.core.choices import ImageFormat
-from dlvr_plugin.evaluation.evaluation_file import Evaluation, format_json
+from dlvr_plugin.evaluation.json_text import format_json
 from dlvr_plugin.tools.report.tradeoff import Pair, list_findings
+from dlvr_plugin.tools.scoring.evaluation_file import Evaluation
 
 MARK = '<meta name="generator" content="dlvr report">'
 

@@ -19,10 +19,10 @@ from dlvr_plugin.core.filesystem.outputs import MANIFEST, foreign_file_error, is
 from dlvr_plugin.core.filesystem.removal import Proof, foreign_files, is_plain_file, remove_own
 from dlvr_plugin.core.platforms import rename
 from dlvr_plugin.core.progress_bar import progress_bar
-from dlvr_plugin.evaluation.evaluated_clips import EvaluatedClips, check_remaining, choose_clips, open_all
-from dlvr_plugin.evaluation.evaluation_file import Evaluation, read_evaluation
 from dlvr_plugin.tools.report.page_template import MARK, build_page, collect_data, describe_frames
 from dlvr_plugin.tools.report.tradeoff import parse_pair
+from dlvr_plugin.tools.scoring.evaluated_clips import EvaluatedClips, check_remaining, choose_clips, open_all
+from dlvr_plugin.tools.scoring.evaluation_file import Evaluation, read_evaluation
 
 IMAGE_FORMATS: tuple[ImageFormat, ...] = get_args(ImageFormat)
 

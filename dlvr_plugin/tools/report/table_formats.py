@@ -7,9 +7,9 @@ import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
-from dlvr_plugin.evaluation.evaluation_file import Evaluation, MetricEntry
 from dlvr_plugin.tools.report.latex_text import CHARACTER_MACRO, MATH, escape_latex
 from dlvr_plugin.tools.report.text_table import format_table
+from dlvr_plugin.tools.scoring.evaluation_file import Evaluation, MetricEntry
 
 
 class Table(NamedTuple):

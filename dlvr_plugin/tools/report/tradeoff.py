@@ -5,10 +5,10 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.evaluation.evaluation_file import Evaluation, MetricEntry
 from dlvr_plugin.metrics import METRICS
 from dlvr_plugin.metrics.spec import Aspect
 from dlvr_plugin.tools.report.table_formats import describe_infinite, format_value
+from dlvr_plugin.tools.scoring.evaluation_file import Evaluation, MetricEntry
 
 _ASPECTS: dict[Aspect, str] = {
     'perception': 'perceptual quality',

@@ -8,7 +8,7 @@ from pydantic import BaseModel, Strict, StringConstraints
 
 from dlvr_plugin.core.declarations import Range
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.evaluation.evaluation_check import read_content
+from dlvr_plugin.tools.scoring.evaluation_check import read_content
 from dlvr_plugin.tools.survey.study import Participant, Study
 
 MOST_BYTES = 2**16

@@ -9,9 +9,9 @@ from typing import Annotated, Literal, get_args
 from dlvr_plugin.core.declarations import NOT_EMPTY, NOT_NEGATIVE, POSITIVE, Range, check_fields
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem.files import atomic_folder, write_atomic
-from dlvr_plugin.evaluation.evaluated_clips import choose_clips
-from dlvr_plugin.evaluation.evaluation_file import GROUND_TRUTH, Evaluation, read_evaluation
 from dlvr_plugin.tools.report.tradeoff import Pair, parse_pair
+from dlvr_plugin.tools.scoring.evaluated_clips import choose_clips
+from dlvr_plugin.tools.scoring.evaluation_file import GROUND_TRUTH, Evaluation, read_evaluation
 from dlvr_plugin.tools.survey.answers import AnswerStore
 from dlvr_plugin.tools.survey.page_texts import read_texts
 from dlvr_plugin.tools.survey.plan import draw_turns, sample_frames

@@ -14,9 +14,9 @@ from dlvr_plugin.core.choices import ImageFormat
 from dlvr_plugin.core.filesystem.files import naming
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.data.degradations import Degradation, degrade_images
-from dlvr_plugin.evaluation.evaluated_clips import EvaluatedClips
-from dlvr_plugin.evaluation.evaluation_file import GROUND_TRUTH, Evaluation
 from dlvr_plugin.tools.report.report_page import encode_image
+from dlvr_plugin.tools.scoring.evaluated_clips import EvaluatedClips
+from dlvr_plugin.tools.scoring.evaluation_file import GROUND_TRUTH, Evaluation
 from dlvr_plugin.tools.survey.study import Stimulus, derive
 
 GOOD, BICUBIC = '@good', '@bicubic'

@@ -7,7 +7,7 @@ from typing import Literal, NamedTuple
 
 import numpy as np
 
-from dlvr_plugin.evaluation.bootstrap import DRAWS, SEED, interval_of
+from dlvr_plugin.tools.scoring.bootstrap import DRAWS, SEED, interval_of
 from dlvr_plugin.tools.survey.answers import StoredAnswer
 from dlvr_plugin.tools.survey.preference import Interval
 from dlvr_plugin.tools.survey.study import Comparison, Mode, Study, Turn

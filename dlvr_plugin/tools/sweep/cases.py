@@ -10,9 +10,9 @@ from typing import Any
 from dlvr_plugin.clips.clip_folders import log_once
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.typed_values import as_yaml
-from dlvr_plugin.evaluation.evaluation_file import GROUND_TRUTH
 from dlvr_plugin.options.problems import KeyPath, OptionsError
 from dlvr_plugin.options.yaml_reader import Document, read_file
+from dlvr_plugin.tools.scoring.evaluation_file import GROUND_TRUTH
 from dlvr_plugin.tools.sweep.kept_settings import KeptSettings
 from dlvr_plugin.tools.sweep.option_changes import ChangedOptions
 from dlvr_plugin.tools.sweep.slugs import choose_slugs

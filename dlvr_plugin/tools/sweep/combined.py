@@ -3,7 +3,7 @@
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.evaluation.evaluation_file import GROUND_TRUTH, Evaluation
+from dlvr_plugin.tools.scoring.evaluation_file import GROUND_TRUTH, Evaluation
 from dlvr_plugin.tools.sweep.results import SweepResults, check_alike, result_of
 
 

@@ -8,8 +8,8 @@ import numpy as np
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.evaluation.evaluation_file import Evaluation
 from dlvr_plugin.tools.report.training_log import Series, read_scalars, short_name
+from dlvr_plugin.tools.scoring.evaluation_file import Evaluation
 from dlvr_plugin.tools.sweep.fingerprints import Fingerprints
 from dlvr_plugin.tools.sweep.results import check_alike, read_measured, result_of
 from dlvr_plugin.tools.sweep.run_state import has_current_scores

@@ -12,7 +12,7 @@ from dlvr_plugin.clips.store_writer import stamp_files
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import hash_file, read_list
 from dlvr_plugin.data.preparation.source_files import SourceFiles
-from dlvr_plugin.evaluation.journal import digest_of
+from dlvr_plugin.tools.scoring.journal import digest_of
 
 _Found = tuple[str, Callable[[], str]]  # a stamp of names, sizes and times, and a function that hashes the content
 

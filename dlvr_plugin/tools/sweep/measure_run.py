@@ -17,12 +17,13 @@ from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_inside
 from dlvr_plugin.core.filesystem.removal import is_temporary, remove_own
 from dlvr_plugin.core.filesystem.stamps import has_stamp
 from dlvr_plugin.core.system import has_usable_gpu
-from dlvr_plugin.evaluation.compared_clips import ComparedClips, pair_clips
-from dlvr_plugin.evaluation.evaluation_file import Evaluation, format_json
-from dlvr_plugin.evaluation.evaluation_run import EvaluationRun
+from dlvr_plugin.evaluation.json_text import format_json
 from dlvr_plugin.evaluation.protocol import Protocol
 from dlvr_plugin.metrics import METRICS
 from dlvr_plugin.metrics.weights import MetricNetwork
+from dlvr_plugin.tools.scoring.compared_clips import ComparedClips, pair_clips
+from dlvr_plugin.tools.scoring.evaluation_file import Evaluation
+from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
 from dlvr_plugin.tools.sweep.check_plan import load_network
 from dlvr_plugin.tools.sweep.run_state import (
     checkpoints_to_measure,

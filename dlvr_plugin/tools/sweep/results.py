@@ -10,7 +10,7 @@ import numpy as np
 
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.names import nearest
-from dlvr_plugin.evaluation.evaluation_file import Evaluation, MethodEntry, MetricEntry, read_evaluation
+from dlvr_plugin.tools.scoring.evaluation_file import Evaluation, MethodEntry, MetricEntry, read_evaluation
 from dlvr_plugin.tools.sweep.fingerprints import Fingerprints
 from dlvr_plugin.tools.sweep.run_state import has_current_scores
 from dlvr_plugin.tools.sweep.statistics import Scores

@@ -9,7 +9,7 @@ from dlvr_plugin.core.filesystem.files import atomic_folder, free_name
 from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside
 from dlvr_plugin.core.platforms import rename
 from dlvr_plugin.core.typed_values import plain
-from dlvr_plugin.evaluation.journal import digest_of
+from dlvr_plugin.tools.scoring.journal import digest_of
 from dlvr_plugin.tools.sweep.run_state import is_trained
 from dlvr_plugin.tools.sweep.sweep_folder import Run, Sweep
 

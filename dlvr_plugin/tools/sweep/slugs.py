@@ -4,7 +4,7 @@ import re
 from collections import Counter
 from collections.abc import Sequence
 
-from dlvr_plugin.evaluation.journal import digest_of
+from dlvr_plugin.tools.scoring.journal import digest_of
 from dlvr_plugin.tools.sweep.sweep_folder import Sweep
 
 _LONGEST = 60

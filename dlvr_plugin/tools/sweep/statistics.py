@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from dlvr_plugin.evaluation.bootstrap import DRAWS, SEED, interval_of
+from dlvr_plugin.tools.scoring.bootstrap import DRAWS, SEED, interval_of
 
 MIN_VALUES = 3  # minimum number of scores (seeds x clips) for an interval; with two, the bounds would equal the scores
 

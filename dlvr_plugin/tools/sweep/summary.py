@@ -4,8 +4,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.evaluation.evaluation_file import Evaluation
 from dlvr_plugin.tools.report.checkpoint_names import parse_checkpoint
+from dlvr_plugin.tools.scoring.evaluation_file import Evaluation
 from dlvr_plugin.tools.sweep.results import CaseResults, SweepResults, scores_of
 from dlvr_plugin.tools.sweep.statistics import Estimate, estimate_at_equal, estimate_difference, estimate_mean
 

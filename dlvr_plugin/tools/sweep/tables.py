@@ -5,7 +5,6 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from dlvr_plugin.evaluation.evaluation_file import MetricEntry
 from dlvr_plugin.evaluation.protocol import format_protocol
 from dlvr_plugin.tools.report.table_formats import (
     LATEX,
@@ -23,6 +22,7 @@ from dlvr_plugin.tools.report.table_formats import (
     mark_ranks,
 )
 from dlvr_plugin.tools.report.text_table import format_table
+from dlvr_plugin.tools.scoring.evaluation_file import MetricEntry
 from dlvr_plugin.tools.sweep.results import SweepResults, choose_metrics
 from dlvr_plugin.tools.sweep.statistics import MIN_VALUES, Estimate
 from dlvr_plugin.tools.sweep.summary import CaseSummary, compare_series, summarise

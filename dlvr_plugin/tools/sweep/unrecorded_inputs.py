@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Any
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.evaluation.evaluated_clips import EvaluatedClips, check_remaining
-from dlvr_plugin.evaluation.evaluation_file import GROUND_TRUTH, read_evaluation
+from dlvr_plugin.tools.scoring.evaluated_clips import EvaluatedClips, check_remaining
+from dlvr_plugin.tools.scoring.evaluation_file import GROUND_TRUTH, read_evaluation
 from dlvr_plugin.tools.sweep.fingerprints import selected_clips
 from dlvr_plugin.tools.sweep.sweep_folder import Run, Sweep
 

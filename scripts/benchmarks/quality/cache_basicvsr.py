@@ -19,8 +19,8 @@ from dlvr_plugin.core.errors import CheckpointError, DataError
 from dlvr_plugin.core.filesystem.files import atomic_folder, write_atomic
 from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.core.system import has_usable_gpu
-from dlvr_plugin.evaluation.journal import digest_of
 from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
+from dlvr_plugin.tools.scoring.journal import digest_of
 from dlvr_plugin.weights.checkpoint import read_weights
 
 sys.path.append(str(Path(__file__).parents[3] / 'options' / 'published'))

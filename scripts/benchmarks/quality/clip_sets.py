@@ -23,9 +23,9 @@ from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.data.preparation.build import write_clip
 from dlvr_plugin.data.realistic.degradation import RealisticDegradation
-from dlvr_plugin.evaluation.journal import digest_of
 from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
 from dlvr_plugin.tools.engine.model_files import load_model
+from dlvr_plugin.tools.scoring.journal import digest_of
 from dlvr_plugin.weights.checkpoint import read_weights
 
 _MARGIN = 16  # pixels around a random crop, which camera shake blurs into it

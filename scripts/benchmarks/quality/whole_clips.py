@@ -25,8 +25,8 @@ from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.filesystem.files import atomic_folder
 from dlvr_plugin.core.system import has_usable_gpu
 from dlvr_plugin.data.preparation.build import write_clip
-from dlvr_plugin.evaluation.evaluation_run import EvaluationRun
 from dlvr_plugin.evaluation.protocol import Protocol
+from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
 from dlvr_plugin.weights.model_zoo import FINETUNED_MODELS, resolve_weights
 
 SOURCES = DATA / 'whole_clips/sources'

@@ -29,10 +29,10 @@ from dlvr_plugin.core.filesystem.files import atomic_folder
 from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.data.preparation.build import write_clip
-from dlvr_plugin.evaluation.journal import digest_of
 from dlvr_plugin.inference.strategies import ScenePart
 from dlvr_plugin.tools.engine.engine import Engine, EngineOptions, to_image
 from dlvr_plugin.tools.engine.model_files import load_model
+from dlvr_plugin.tools.scoring.journal import digest_of
 from dlvr_plugin.weights.model_zoo import EDVR_FOLDER
 
 IMDN, DMPHN = MODELS / 'imdn_x4.pth', TASKS['deblurring'].weights

@@ -12,8 +12,8 @@ from basicsr.archs import build_network
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data import ClipTestDataset
-from dlvr_plugin.evaluation.evaluation_file import read_evaluation
 from dlvr_plugin.tools.scaffold import dataset_sections, time_budget
+from dlvr_plugin.tools.scoring.evaluation_file import read_evaluation
 from tests.conftest import make_clip
 from tests.helpers import REPOSITORY, make_lq, read_options, save_backbone, split_command
 from tests.own_classes import forgetting_classes

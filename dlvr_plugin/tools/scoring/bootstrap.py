@@ -1,12 +1,11 @@
-"""Functions for averaging metric values over frames and clips, and for computing bootstrap confidence intervals."""
+"""Bootstrap confidence intervals of metric values, over frames and over clips."""
 
-import math
 from collections.abc import Iterator, Sequence
 
 import numpy as np
 
 from dlvr_plugin.core.choices import Average
-from dlvr_plugin.evaluation.evaluation_file import Interval
+from dlvr_plugin.tools.scoring.evaluation_file import Interval
 
 MIN_CLIPS = 3
 """Minimum number of clips for a confidence interval over clips. With two, the bounds would just be their values."""
@@ -15,25 +14,6 @@ DRAWS, SEED = 2000, 0
 
 _LEVEL = 0.95
 _BLOCK = 2**17  # frames sampled per block; all resamples of a long clip would not fit in the cache, or even in memory
-
-
-def mean_over_clips(values: Sequence[Sequence[float]], average: Average) -> float:
-    """Average per-frame metric values over a set of clips.
-
-    Infinite values, such as the PSNR of identical frames, are ignored unless all values are infinite. NaN values and
-    clips without values are ignored, and the mean is NaN if no value remains. ``values`` has one sequence per clip.
-    ``average`` selects whether all clips or all frames have equal weight.
-    """
-    if average == 'frame':
-        return _mean(np.concatenate([np.asarray(clip) for clip in values]))
-    return _mean(np.array([_mean(np.asarray(clip)) for clip in values]))
-
-
-def _mean(values: np.ndarray) -> float:
-    for kept in (np.isfinite(values), np.isinf(values)):
-        if kept.any():
-            return float(values[kept].mean())
-    return math.nan
 
 
 def bootstrap_intervals(values: Sequence[Sequence[float]], average: Average) -> Interval:

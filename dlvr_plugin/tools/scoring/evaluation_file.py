@@ -1,6 +1,5 @@
 """The ``metrics.json`` format, which stores the per-frame results and the protocol of an evaluation."""
 
-import json
 import math
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import product
@@ -12,8 +11,8 @@ from typing_extensions import NotRequired, TypedDict  # pydantic only supports t
 from dlvr_plugin.core.declarations import Length, Range
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.regular_files import read_json
-from dlvr_plugin.evaluation.evaluation_check import read_content
 from dlvr_plugin.metrics.spec import Direction
+from dlvr_plugin.tools.scoring.evaluation_check import read_content
 from dlvr_plugin.video.reading import VideoReading
 
 FILE_NAME = 'metrics.json'
@@ -156,25 +155,6 @@ def check_method_names(names: Iterable[str]) -> None:
     for name in names:
         if name in (INPUT, ENLARGED_INPUT):
             raise InvalidValueError(f'The name {name} is reserved for the low-quality input. Choose a different name.')
-
-
-def format_json(content: Any) -> str:
-    """Serialize an evaluation or other data as JSON, with 1e999 for infinity and null for NaN."""
-    text = json.dumps(_mark_non_finite(content), indent=1, allow_nan=False)
-    return text.replace(f'"{_INFINITY}"', '1e999').replace(f'"-{_INFINITY}"', '-1e999') + '\n'
-
-
-_INFINITY = '@infinity@'
-
-
-def _mark_non_finite(value: Any) -> Any:
-    if isinstance(value, dict):
-        return {key: _mark_non_finite(item) for key, item in value.items()}
-    if isinstance(value, list):
-        return [_mark_non_finite(item) for item in value]
-    if isinstance(value, float) and math.isnan(value):
-        return None
-    return '-' * (value < 0) + _INFINITY if isinstance(value, float) and math.isinf(value) else value
 
 
 def update_wording(text: str) -> str:

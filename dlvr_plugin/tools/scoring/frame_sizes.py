@@ -6,8 +6,8 @@ import numpy as np
 
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.evaluation.clip_matching import Reference
 from dlvr_plugin.metrics.consistency import scale_between
+from dlvr_plugin.tools.scoring.clip_matching import Reference
 
 Size = tuple[int, ...]  # (h, w)
 

@@ -4,7 +4,8 @@ import numpy as np
 import pytest
 from scipy import stats
 
-from dlvr_plugin.evaluation.bootstrap import bootstrap_intervals, mean_over_clips
+from dlvr_plugin.evaluation.averages import mean_over_clips
+from dlvr_plugin.tools.scoring.bootstrap import bootstrap_intervals
 
 
 def test_mean_supports_per_clip_and_per_frame_averaging():

@@ -17,8 +17,8 @@ from dlvr_plugin.clips.unrelated_frames import describe_unrelated
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import Match
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.evaluation.clip_matching import pair_names
-from dlvr_plugin.evaluation.evaluation_file import Evaluation, SourceEntry
+from dlvr_plugin.tools.scoring.clip_matching import pair_names
+from dlvr_plugin.tools.scoring.evaluation_file import Evaluation, SourceEntry
 from dlvr_plugin.video.reading import VideoReading
 
 if TYPE_CHECKING:

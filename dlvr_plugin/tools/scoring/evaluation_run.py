@@ -14,10 +14,16 @@ from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.workers import load_items
-from dlvr_plugin.evaluation.bootstrap import bootstrap_intervals, mean_over_clips
-from dlvr_plugin.evaluation.clip_matching import Match, Reference, match_clips
-from dlvr_plugin.evaluation.compared_clips import ComparedClips, stored_reading
-from dlvr_plugin.evaluation.evaluation_file import (
+from dlvr_plugin.evaluation.averages import mean_over_clips
+from dlvr_plugin.evaluation.measuring import exact_convolutions, measurements_of
+from dlvr_plugin.evaluation.protocol import Protocol
+from dlvr_plugin.metrics import METRICS
+from dlvr_plugin.metrics.spec import check_metrics, check_references
+from dlvr_plugin.metrics.weights import MetricNetwork
+from dlvr_plugin.tools.scoring.bootstrap import bootstrap_intervals
+from dlvr_plugin.tools.scoring.clip_matching import Match, Reference, match_clips
+from dlvr_plugin.tools.scoring.compared_clips import ComparedClips, stored_reading
+from dlvr_plugin.tools.scoring.evaluation_file import (
     FORMAT,
     GROUND_TRUTH,
     INPUT,
@@ -30,14 +36,9 @@ from dlvr_plugin.evaluation.evaluation_file import (
     check_method_names,
     update_wording,
 )
-from dlvr_plugin.evaluation.frame_sizes import check_sizes
-from dlvr_plugin.evaluation.journal import Journal, digest_of, value_key, versions_of_metric, versions_of_packages
-from dlvr_plugin.evaluation.measuring import exact_convolutions, measurements_of
-from dlvr_plugin.evaluation.parts import Part, PartMeasures, measure_on_device, plan_parts
-from dlvr_plugin.evaluation.protocol import Protocol
-from dlvr_plugin.metrics import METRICS
-from dlvr_plugin.metrics.spec import check_metrics, check_references
-from dlvr_plugin.metrics.weights import MetricNetwork
+from dlvr_plugin.tools.scoring.frame_sizes import check_sizes
+from dlvr_plugin.tools.scoring.journal import Journal, digest_of, value_key, versions_of_metric, versions_of_packages
+from dlvr_plugin.tools.scoring.parts import Part, PartMeasures, measure_on_device, plan_parts
 
 _READING = 2  # version of the frame decoding; increment it on any change to invalidate cached values
 _PACKAGES = ('dlvr_plugin', 'basicsr', 'lpips', 'numpy', 'opencv-python', 'torch')

@@ -8,10 +8,10 @@ import numpy as np
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.evaluation.compared_clips import ComparedClips
-from dlvr_plugin.evaluation.evaluation_file import GROUND_TRUTH, INPUT, Evaluation, input_label
-from dlvr_plugin.evaluation.frame_sizes import mod_crop
 from dlvr_plugin.ops.resize import enlarge_image
+from dlvr_plugin.tools.scoring.compared_clips import ComparedClips
+from dlvr_plugin.tools.scoring.evaluation_file import GROUND_TRUTH, INPUT, Evaluation, input_label
+from dlvr_plugin.tools.scoring.frame_sizes import mod_crop
 
 
 class EvaluatedClips:
