@@ -44,7 +44,7 @@ def test_package_has_no_import_of_basicsr(package):
         ('clips/clip_store.py', 'from dlvr_plugin.evaluation.protocol import Protocol\n'),
         ('core/names.py', 'def f():\n    import dlvr_plugin.cli.main\n'),
         ('losses/huber_loss.py', 'if True:\n    from dlvr_plugin.data import ClipDataset\n'),
-        ('training/loop.py', 'from dlvr_plugin.basicsr_integration import apply_patches\n'),
+        ('pipelines/training_loop.py', 'from dlvr_plugin.basicsr_integration import apply_patches\n'),
         ('basicsr_integration/patch.py', 'from dlvr_plugin.tools import report\n'),
         ('tools/restoration/batch.py', 'from dlvr_plugin._compat import checks\n'),
         ('core/errors.py', 'from dlvr_plugin import train\n'),

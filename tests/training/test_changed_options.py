@@ -7,7 +7,7 @@ import pytest
 import torch
 
 from dlvr_plugin import train as train_command
-from dlvr_plugin.training.loop import TrainingLoop
+from dlvr_plugin.pipelines.training_loop import TrainingLoop
 from dlvr_plugin.training.updates import GuardedUpdates
 from dlvr_plugin.weights.checkpoint import read_checkpoint, read_weights
 from tests.helpers import as_host_model, tiny_options, write_options

@@ -11,7 +11,7 @@ import pytest
 import torch.distributed as dist
 
 from dlvr_plugin.core.errors import DataError, StopRequested
-from dlvr_plugin.options.parse import process_group
+from dlvr_plugin.pipelines.parse import process_group
 from dlvr_plugin.training import torchrun
 from tests.helpers import REPOSITORY, tiny_options, write_options
 from tests.training.runs import TIMEOUT, finish, start_together, wait_for_text

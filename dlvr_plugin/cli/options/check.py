@@ -81,7 +81,7 @@ def _dry_run_errors(document: 'Document', root: Path, warnings: list[str]) -> li
     from dlvr_plugin.options.capabilities import decide_capabilities
     from dlvr_plugin.options.find_problems import is_training
     from dlvr_plugin.options.problems import OptionsError
-    from dlvr_plugin.training.dry_run import find_start_warnings
+    from dlvr_plugin.pipelines.dry_run import find_start_warnings
 
     try:
         warnings += [f'{document.name}: {each}' for each in find_start_warnings(document, root)]

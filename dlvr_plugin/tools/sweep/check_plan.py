@@ -21,12 +21,12 @@ from dlvr_plugin.options.output_paths import resolve_output_paths
 from dlvr_plugin.options.problems import KeyPath, OptionsError, Problem, dotted, value_at
 from dlvr_plugin.options.user_classes import load_classes_of
 from dlvr_plugin.options.yaml_reader import Document
+from dlvr_plugin.pipelines.dry_run import try_run
 from dlvr_plugin.tools.scoring.compared_clips import ComparedClips
 from dlvr_plugin.tools.sweep.cases import Plan, PlannedRun
 from dlvr_plugin.tools.sweep.fingerprints import selected_clips
 from dlvr_plugin.tools.sweep.option_changes import ChangedOptions
 from dlvr_plugin.tools.sweep.sweep_folder import Measure
-from dlvr_plugin.training.dry_run import try_run
 
 _NETWORK = re.compile(r'models/net_([a-z]+)_(latest|[0-9]+)\.pth')
 

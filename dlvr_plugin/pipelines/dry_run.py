@@ -12,15 +12,15 @@ from dlvr_plugin.core.log import muted
 from dlvr_plugin.core.run_devices import requesting_gpus
 from dlvr_plugin.evaluation.start.check import Pairs
 from dlvr_plugin.evaluation.start.starting_point import StartingPoint
-from dlvr_plugin.evaluation.test_run import prepare_test
 from dlvr_plugin.evaluation.validation import validate
 from dlvr_plugin.options.error_context import naming_sections
 from dlvr_plugin.options.find_problems import is_training
 from dlvr_plugin.options.given_options import GivenOptions
-from dlvr_plugin.options.parse import complete_options
 from dlvr_plugin.options.yaml_reader import Document
+from dlvr_plugin.pipelines.parse import complete_options
+from dlvr_plugin.pipelines.test_run import prepare_test
+from dlvr_plugin.pipelines.training_setup import Training, prepare
 from dlvr_plugin.training.first_step import take_first_step
-from dlvr_plugin.training.setup import Training, prepare
 
 
 def try_run(document: Document, root: Path, *, is_train: bool | None = None) -> None:

@@ -18,8 +18,8 @@ from basicsr.utils import options as host_options
 from dlvr_plugin import test as test_command
 from dlvr_plugin import train as train_command
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.options.parse import parse_options
 from dlvr_plugin.options.problems import OptionsError
+from dlvr_plugin.pipelines.parse import parse_options
 from tests.conftest import make_clip
 from tests.helpers import as_host_model, make_lq, read_options, tiny_options, video_test_set, write_options
 from tests.warm_python import run_python
@@ -197,7 +197,7 @@ import sys
 import dlvr_plugin
 import torch.distributed
 
-from dlvr_plugin.options.parse import parse_options
+from dlvr_plugin.pipelines.parse import parse_options
 
 dlvr_plugin.host.apply()  # as the commands do
 
