@@ -157,9 +157,9 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_inside
     from dlvr_plugin.core.log import shows_next_steps
     from dlvr_plugin.core.system import choose_device
-    from dlvr_plugin.evaluation.shifts import describe_shifts
     from dlvr_plugin.metrics import METRICS
     from dlvr_plugin.metrics.spec import check_metrics, check_references
+    from dlvr_plugin.run_checks.shifts import describe_shifts
     from dlvr_plugin.tools.report.evaluation_folder import check_folder, write_evaluation
     from dlvr_plugin.tools.report.evaluation_tables import format_terminal
     from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun

@@ -10,17 +10,17 @@ from typing import Any
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.log import muted
 from dlvr_plugin.core.run_devices import requesting_gpus
-from dlvr_plugin.evaluation.start.check import Pairs
-from dlvr_plugin.evaluation.start.starting_point import StartingPoint
 from dlvr_plugin.evaluation.validation import validate
 from dlvr_plugin.options.error_context import naming_sections
-from dlvr_plugin.options.find_problems import is_training
 from dlvr_plugin.options.given_options import GivenOptions
 from dlvr_plugin.options.yaml_reader import Document
 from dlvr_plugin.pipelines.parse import complete_options
 from dlvr_plugin.pipelines.test_run import prepare_test
 from dlvr_plugin.pipelines.training_setup import Training, prepare
-from dlvr_plugin.training.first_step import take_first_step
+from dlvr_plugin.run_checks.option_values import is_training
+from dlvr_plugin.run_checks.stages import Pairs
+from dlvr_plugin.run_checks.starting_point import StartingPoint
+from dlvr_plugin.run_checks.trial_step import take_first_step
 
 
 def try_run(document: Document, root: Path, *, is_train: bool | None = None) -> None:

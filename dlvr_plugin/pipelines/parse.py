@@ -13,12 +13,12 @@ from basicsr.utils import dist_util, set_random_seed
 from dlvr_plugin.core.errors import StopRequested
 from dlvr_plugin.core.run_devices import gpus_of_run, requesting_gpus, resolve_devices
 from dlvr_plugin.options.arguments import DEBUG_FREQ, add_run_arguments, check_launcher
-from dlvr_plugin.options.find_problems import check_options, find_warnings
 from dlvr_plugin.options.given_options import GivenOptions
 from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
 from dlvr_plugin.options.output_paths import resolve_output_paths
 from dlvr_plugin.options.user_classes import load_classes_of
 from dlvr_plugin.options.yaml_reader import Document, force, read_file
+from dlvr_plugin.run_checks.option_values import check_options, find_warnings
 
 
 def parse_options(

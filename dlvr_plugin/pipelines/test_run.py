@@ -16,12 +16,12 @@ from dlvr_plugin.core.log import log_start, set_up_log, shows_next_steps
 from dlvr_plugin.core.run_devices import describe_devices, requesting_gpus
 from dlvr_plugin.core.stop_request import StopRequest
 from dlvr_plugin.data.clip_frames import disable_clip_caches
-from dlvr_plugin.data.dataset_checks import build_checked_dataset
-from dlvr_plugin.evaluation.start.check import Pairs, check_start
 from dlvr_plugin.evaluation.validation import validate
 from dlvr_plugin.evaluation.validation_metrics import load_metrics
 from dlvr_plugin.options.error_context import Refuses, naming_sections
 from dlvr_plugin.options.set_names import name_apart
+from dlvr_plugin.run_checks.dataset_layout import build_checked_dataset
+from dlvr_plugin.run_checks.stages import Pairs, check_start
 
 Suggest = Callable[[dict[str, Any], dict[str, Any], Path], str]
 

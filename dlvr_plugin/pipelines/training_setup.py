@@ -8,15 +8,15 @@ from typing import Any
 from basicsr.models import build_model
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.evaluation.start.check import Pairs, check_start
 from dlvr_plugin.evaluation.validation_metrics import load_metrics
 from dlvr_plugin.options.error_context import naming_sections
 from dlvr_plugin.options.run_options import RunOptions
-from dlvr_plugin.training.first_step import take_first_step
+from dlvr_plugin.run_checks.loss_sections import find_loss_sections
+from dlvr_plugin.run_checks.loss_use import LossUse
+from dlvr_plugin.run_checks.stages import Pairs, check_start
+from dlvr_plugin.run_checks.trial_step import take_first_step
 from dlvr_plugin.training.freezing import finish_freezing
 from dlvr_plugin.training.loaders import build_train_loader, build_val_loaders, prefetch
-from dlvr_plugin.training.loss_sections import find_loss_sections
-from dlvr_plugin.training.loss_use import LossUse
 from dlvr_plugin.training.position import Position
 from dlvr_plugin.training.progress import check_wandb
 from dlvr_plugin.training.protocols import GivenOptions, networks_of

@@ -7,7 +7,7 @@ import pytest
 from basicsr.data import build_dataset
 
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.data.dataset_checks import check_layout
+from dlvr_plugin.run_checks.dataset_layout import check_layout
 from tests.helpers import video_test_set
 from tests.options.checking import lines, refusal
 

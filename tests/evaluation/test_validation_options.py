@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from dlvr_plugin.options.find_problems import find_problems
 from dlvr_plugin.options.problems import dotted
+from dlvr_plugin.run_checks.option_values import find_problems
 from tests.evaluation.validated_models import make_options
 
 

@@ -6,10 +6,10 @@ from pathlib import Path
 import torch
 
 from dlvr_plugin.basicsr_integration import apply_patches
-from dlvr_plugin.options.find_problems import find_problems
 from dlvr_plugin.options.problems import OptionsError, dotted
 from dlvr_plugin.options.yaml_reader import Document, read_file
 from dlvr_plugin.pipelines.dry_run import try_run
+from dlvr_plugin.run_checks.option_values import find_problems
 from tests.helpers import REPOSITORY
 
 

@@ -17,11 +17,11 @@ from dlvr_plugin.core.declarations import NOT_EMPTY, FieldsOf, FolderName, NoOpt
 from dlvr_plugin.core.typed_values import check_type, json_schema_of, words_for
 from dlvr_plugin.ops.muon import Muon
 from dlvr_plugin.options.declare import TEXT, section_of
-from dlvr_plugin.options.find_problems import find_problems
 from dlvr_plugin.options.problems import Problem
 from dlvr_plugin.options.registered import optimizers
 from dlvr_plugin.options.sections import Option
 from dlvr_plugin.options.yaml_reader import read_file
+from dlvr_plugin.run_checks.option_values import find_problems
 from tests.helpers import REPOSITORY
 
 DISCRIMINATIVE_SPACE = REPOSITORY / 'options/train/EDVR/train_EDVR_M_x4_SR_REDS_DiscriminativeSpace.yml'

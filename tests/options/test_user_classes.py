@@ -10,8 +10,8 @@ from basicsr.utils.registry import MODEL_REGISTRY
 from dlvr_plugin import train as train_command
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.user_modules import load_user_classes
-from dlvr_plugin.options.find_problems import find_problems
 from dlvr_plugin.options.problems import dotted
+from dlvr_plugin.run_checks.option_values import find_problems
 from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
 from tests.cli.restore_files import read_frames, write_frames
 from tests.helpers import as_host_model, tiny_options, write_options

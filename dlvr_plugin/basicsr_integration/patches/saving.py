@@ -14,6 +14,7 @@ from dlvr_plugin.archs.basicvsrpp import match_alignment
 from dlvr_plugin.basicsr_integration.patch import Function, Patch, patches
 from dlvr_plugin.basicsr_integration.patches.loss_states import additions_to_state
 from dlvr_plugin.core.errors import CheckpointError
+from dlvr_plugin.run_checks.loaded_tensors import record_load
 from dlvr_plugin.weights.checkpoint import (
     DESCRIPTION,
     check_weights,
@@ -25,7 +26,6 @@ from dlvr_plugin.weights.checkpoint import (
     write_checkpoint,
 )
 from dlvr_plugin.weights.foreign_names import with_basicsr_names
-from dlvr_plugin.weights.loaded_tensors import record_load
 from dlvr_plugin.weights.mmagic_format import PARAM_KEYS
 from dlvr_plugin.weights.model_zoo import advise_on_missing, is_model_name
 from dlvr_plugin.weights.training_state import best_metrics_of

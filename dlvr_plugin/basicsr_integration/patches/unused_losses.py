@@ -1,4 +1,4 @@
-"""Connects ``training.loss_use`` to the training loop of any script, by wrapping two methods of its model."""
+"""Connects ``run_checks.loss_use`` to the training loop of any script, by wrapping two methods of its model."""
 
 import atexit
 import functools
@@ -8,8 +8,8 @@ from typing import Any
 
 from dlvr_plugin.core.run_resources import RUN_RESOURCES
 from dlvr_plugin.core.wrappers import Function, name_arguments, wrap
-from dlvr_plugin.training.loss_sections import LossSection, find_loss_sections
-from dlvr_plugin.training.loss_use import LossUse
+from dlvr_plugin.run_checks.loss_sections import LossSection, find_loss_sections
+from dlvr_plugin.run_checks.loss_use import LossUse
 
 
 def watch_losses(model: Any, sections: Sequence[LossSection]) -> None:

@@ -38,11 +38,11 @@ def run(args: argparse.Namespace) -> int:
     from dlvr_plugin.basicsr_integration.patches import speedups
     from dlvr_plugin.core.project_root import project_root
     from dlvr_plugin.core.system import count_usable_gpus, unused_gpu_problem
-    from dlvr_plugin.options.find_problems import check_options, find_warnings, is_training
     from dlvr_plugin.options.output_paths import resolve_output_paths
     from dlvr_plugin.options.problems import OptionsError
     from dlvr_plugin.options.user_classes import load_classes_of
     from dlvr_plugin.options.yaml_reader import force, read_file
+    from dlvr_plugin.run_checks.option_values import check_options, find_warnings, is_training
 
     apply_patches()
     speedups.install()
@@ -79,9 +79,9 @@ def _dry_run_errors(document: 'Document', root: Path, warnings: list[str]) -> li
     the dry run is repeated without the weights so that it does not mask other errors.
     """
     from dlvr_plugin.options.capabilities import decide_capabilities
-    from dlvr_plugin.options.find_problems import is_training
     from dlvr_plugin.options.problems import OptionsError
     from dlvr_plugin.pipelines.dry_run import find_start_warnings
+    from dlvr_plugin.run_checks.option_values import is_training
 
     try:
         warnings += [f'{document.name}: {each}' for each in find_start_warnings(document, root)]

@@ -214,8 +214,8 @@ def _find_data_problem(path: Path, net: 'nn.Module | None') -> str | None:
     """Open the datasets of a generated option file, run the starting model on them, and return the first problem."""
     from dlvr_plugin.core.system import has_usable_gpu
     from dlvr_plugin.data import ClipDataset, ClipTestDataset
-    from dlvr_plugin.evaluation.start.starting_point import check_starting_point
     from dlvr_plugin.options.yaml_reader import read_file
+    from dlvr_plugin.run_checks.starting_point import check_starting_point
 
     options, level = read_file(path).value, LOG.level
     LOG.setLevel(logging.WARNING)  # the degradation has already been logged

@@ -11,8 +11,8 @@ import yaml
 from dlvr_plugin.archs import NetworkSpec
 from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.evaluation.start.starting_point import is_gan_model
 from dlvr_plugin.inference.loading import LoadedGenerator
+from dlvr_plugin.run_checks.starting_point import is_gan_model
 from dlvr_plugin.tools.scaffold.advice import GAN_LR, LOSS_ITERS, has_separate_recurrence, is_stateless_ovd
 from dlvr_plugin.tools.scaffold.dataset_sections import VALIDATION_FRAMES, quoted_path
 from dlvr_plugin.tools.scaffold.option_files import (

@@ -6,8 +6,8 @@ from basicsr.models.sr_model import SRModel
 from basicsr.utils.registry import LOSS_REGISTRY, MODEL_REGISTRY
 
 from dlvr_plugin import LearnedPerceptualLoss
-from dlvr_plugin.options.find_problems import find_warnings
-from dlvr_plugin.options.loss_checks import warn_of_drowned_losses
+from dlvr_plugin.run_checks.loss_options import warn_of_drowned_losses
+from dlvr_plugin.run_checks.option_values import find_warnings
 from tests.options.checking import lines
 from tests.options.examples import CLIPS, GAN, VGG, read
 

@@ -18,21 +18,21 @@ from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.random_state import random_states_kept
 from dlvr_plugin.core.wrappers import Function, wrap
 from dlvr_plugin.evaluation.own_loops import has_stock_loop
-from dlvr_plugin.evaluation.start.loop_fit import explain_loop
-from dlvr_plugin.evaluation.start.network_fit import describe_output, explain_by_spec, trusted_spec
-from dlvr_plugin.evaluation.start.pairs import NUM_FRAMES, isolated, read_short_sample, training_pairs, validation_pairs
-from dlvr_plugin.evaluation.start.starting_point import compare_pairs
-from dlvr_plugin.evaluation.start.step_errors import (
+from dlvr_plugin.evaluation.validation import repeat_start_warning, try_validation
+from dlvr_plugin.options.capabilities import capabilities_of
+from dlvr_plugin.options.set_names import repeats_earlier_set
+from dlvr_plugin.run_checks.loaded_tensors import describe_partial_loads, partial_loads
+from dlvr_plugin.run_checks.loop_fit import explain_loop
+from dlvr_plugin.run_checks.network_fit import describe_output, explain_by_spec, trusted_spec
+from dlvr_plugin.run_checks.pairs import NUM_FRAMES, isolated, read_short_sample, training_pairs, validation_pairs
+from dlvr_plugin.run_checks.starting_point import compare_pairs
+from dlvr_plugin.run_checks.step_errors import (
     describe_failed_network,
     explain_misfit,
     may_be_misfit,
     report_broadcasts,
 )
-from dlvr_plugin.evaluation.start.step_watch import watch_first_steps
-from dlvr_plugin.evaluation.validation import repeat_start_warning, try_validation
-from dlvr_plugin.options.capabilities import capabilities_of
-from dlvr_plugin.options.set_names import repeats_earlier_set
-from dlvr_plugin.weights.loaded_tensors import describe_partial_loads, partial_loads
+from dlvr_plugin.run_checks.step_watch import watch_first_steps
 
 Pairs = Literal['none', 'known', 'all']
 _PLAIN_TESTS = ('SRModel.test', 'VideoRecurrentModel.test')  # others may pad the frames, as SwinIRModel does

@@ -18,9 +18,9 @@ from torch import Tensor, nn
 
 from dlvr_plugin.archs import spec_of
 from dlvr_plugin.core.errors import UserError
-from dlvr_plugin.evaluation.shifts import Shift, find_shifts
-from dlvr_plugin.evaluation.start.network_fit import evaluating
-from dlvr_plugin.evaluation.start.pairs import NUM_FRAMES, Pair, to_gray_levels, training_pairs
+from dlvr_plugin.run_checks.network_fit import evaluating
+from dlvr_plugin.run_checks.pairs import NUM_FRAMES, Pair, to_gray_levels, training_pairs
+from dlvr_plugin.run_checks.shifts import Shift, find_shifts
 
 _BORDER = 4  # pixels that the PSNR skips
 _LEAST_CORRELATION = 0.5

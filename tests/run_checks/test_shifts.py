@@ -5,7 +5,7 @@ import numpy as np
 import pytest
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.evaluation.shifts import Shift, find_shifts
+from dlvr_plugin.run_checks.shifts import Shift, find_shifts
 from tests.conftest import make_clip
 from tests.helpers import write_video
 

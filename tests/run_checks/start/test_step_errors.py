@@ -8,8 +8,8 @@ import torch
 from torch import nn
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.evaluation.start.step_errors import explaining_step_errors, report_broadcasts
 from dlvr_plugin.losses import CombinedLoss
+from dlvr_plugin.run_checks.step_errors import explaining_step_errors, report_broadcasts
 
 
 @pytest.mark.parametrize(

@@ -6,9 +6,9 @@ that every network is past its warm-up phase and gets updated.
 
 import time
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from copy import deepcopy
-from typing import Any
+from typing import Any, Protocol
 
 import torch
 from basicsr.models.base_model import BaseModel
@@ -20,11 +20,19 @@ from dlvr_plugin.core.errors import DivergenceError
 from dlvr_plugin.core.log import muted
 from dlvr_plugin.core.random_state import random_states_kept
 from dlvr_plugin.ops.nested_tensors import for_each_tensor
-from dlvr_plugin.training.updates import GuardedUpdates
 from dlvr_plugin.weights.held_losses import learned_losses_of
 
 
-def take_first_step(model: BaseModel, batch: Mapping[str, Any], updates: GuardedUpdates, last_iter: int) -> float:
+class Updates(Protocol):
+    """The part of ``training.updates.GuardedUpdates`` that a trial step uses."""
+
+    scalers: Mapping[str, GradScaler]
+
+    def only_batch(self) -> AbstractContextManager[None]:
+        """Return a context in which one batch is a whole iteration, without gradient accumulation."""
+
+
+def take_first_step(model: BaseModel, batch: Mapping[str, Any], updates: Updates, last_iter: int) -> float:
     """Run one training step on a batch, undo it, and return its duration in seconds.
 
     Divergence errors are ignored, because the training loop handles them. Other errors from the step are propagated.

@@ -16,11 +16,11 @@ from dlvr_plugin.core.errors import FailedStepError, InvalidValueError, UserErro
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.core.versions import is_compiling
-from dlvr_plugin.evaluation.start.network_fit import describe_output, explain_by_spec, explain_failure
 from dlvr_plugin.losses.combined_loss import CombinedLoss
 from dlvr_plugin.losses.target_windows import accepts_windows, is_window_of
 from dlvr_plugin.method._runtime.scalar_loss import ScalarLoss
 from dlvr_plugin.options.problems import value_at
+from dlvr_plugin.run_checks.network_fit import describe_output, explain_by_spec, explain_failure
 from dlvr_plugin.weights.held_losses import LOSS_OPTIONS
 
 _ABOUT_SHAPES = re.compile(r'shape|size|channel|dimension|num_frame', re.IGNORECASE)

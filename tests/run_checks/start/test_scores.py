@@ -8,8 +8,8 @@ import pytest
 from tensorboard.backend.event_processing.event_accumulator import EventAccumulator
 
 from dlvr_plugin.evaluation import validation
-from tests.evaluation.start.workspace import VIMEO_TEST, included_file
 from tests.helpers import OPTION_FILES, read_options, tiny_options, video_test_set
+from tests.run_checks.start.workspace import VIMEO_TEST, included_file
 
 pytestmark = pytest.mark.extended
 

@@ -16,10 +16,10 @@ from basicsr.utils.registry import METRIC_REGISTRY
 
 from dlvr_plugin.basicsr_integration.scripts import script_run
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.evaluation.start import check
+from dlvr_plugin.run_checks import stages as check
 from tests.command_line import dlvr
-from tests.evaluation.start.workspace import NO_VAL, SCRATCH, included_file
 from tests.helpers import write_options
+from tests.run_checks.start.workspace import NO_VAL, SCRATCH, included_file
 
 pytestmark = pytest.mark.extended
 BRIGHT = {'path.pretrain_network_g': 'datasets/bright.pth'}  # causes a warning with stock code
@@ -137,6 +137,6 @@ def test_training_set_is_compared_without_building_it_again(entry_point, real_da
         kept = ('name', 'dataroot_gt', 'dataroot_lq', 'io_backend', 'gt_size', 'batch_size_per_gpu')
         opt['datasets']['train'] = {key: opt['datasets']['train'][key] for key in kept} | dataset
         opt['datasets']['train']['num_worker_per_gpu'] = 0
-    monkeypatch.setattr('dlvr_plugin.evaluation.start.pairs.build_dataset', None)
+    monkeypatch.setattr('dlvr_plugin.run_checks.pairs.build_dataset', None)
     assert entry_point(opt) == 0
     assert any('On datasets.train' in each and 'worse than bicubic' in each for each in problems)

@@ -15,9 +15,9 @@ from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.registries import LOSS_REGISTRY, is_of_plugin
 from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.options.declare import section_of
-from dlvr_plugin.options.loss_checks import find_loop_arguments
-from dlvr_plugin.options.loss_checks import warn_of_drowned_losses as warn_of_drowned_losses
 from dlvr_plugin.options.problems import dotted, sections_in, typed_sections
+from dlvr_plugin.run_checks.loss_options import find_loop_arguments
+from dlvr_plugin.run_checks.loss_options import warn_of_drowned_losses as warn_of_drowned_losses
 from dlvr_plugin.weights.held_losses import modules_of
 
 
@@ -51,7 +51,7 @@ def _find_causes(train: Mapping[str, Any], error: str) -> Iterator[str]:
 def reject_misplaced_losses(opt: Mapping[str, Any], model: Any) -> None:
     """Raise InvalidValueError if one of the plugin's losses is certain to be ignored, or to fail in its section.
 
-    Only known code is certain never to build a loss later. ``training.loss_use`` reports the other unused losses.
+    Only known code is certain never to build a loss later. ``run_checks.loss_use`` reports the other unused losses.
     """
     if problem := next(find_loop_arguments(opt), None):
         raise InvalidValueError(f'{dotted(problem.key)} {problem.message}')

@@ -9,8 +9,8 @@ from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.random_state import random_states_kept
 from dlvr_plugin.core.registries import LOSS_REGISTRY
 from dlvr_plugin.core.wrappers import Function, wrap
-from dlvr_plugin.evaluation.start.step_errors import explain_shapes, explaining_step_errors
 from dlvr_plugin.losses.target_windows import is_window_of
+from dlvr_plugin.run_checks.step_errors import explain_shapes, explaining_step_errors
 from dlvr_plugin.weights.held_losses import learned_losses_of
 
 

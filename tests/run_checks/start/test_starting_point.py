@@ -10,9 +10,9 @@ import skimage.data
 import torch
 from basicsr.archs import build_network
 
-from dlvr_plugin.evaluation.start.pairs import Pair
-from dlvr_plugin.evaluation.start.starting_point import check_starting_point, compare_pairs
-from dlvr_plugin.options.loss_checks import find_drowned_losses
+from dlvr_plugin.run_checks.loss_options import find_drowned_losses
+from dlvr_plugin.run_checks.pairs import Pair
+from dlvr_plugin.run_checks.starting_point import check_starting_point, compare_pairs
 from tests.command_line import dlvr
 from tests.helpers import read_options
 
@@ -143,7 +143,7 @@ def test_held_out_clip_has_detail_and_motion(host_log):
 
 
 def test_default_depth_of_basicvsr_is_kept(monkeypatch):
-    monkeypatch.setattr('dlvr_plugin.evaluation.start.pairs._NUM_PAIRS', 1)
+    monkeypatch.setattr('dlvr_plugin.run_checks.pairs._NUM_PAIRS', 1)
     network = {'type': 'BasicVSR', 'num_feat': 4}
     torch.save({'params': build_network(network).state_dict(), 'description': {'network': network}}, 'net.pth')
     assert dlvr('options new o --gt gt --finetune net.pth --method paper --degradation BI') == 0

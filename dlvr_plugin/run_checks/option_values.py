@@ -7,11 +7,11 @@ from typing import Any
 
 from dlvr_plugin.core.system import unused_gpu_problem
 from dlvr_plugin.core.typed_values import show_number
-from dlvr_plugin.options.loss_checks import find_drowned_losses, find_loop_arguments, find_wrong_weights
 from dlvr_plugin.options.problems import KeyPath, OptionsError, Problem, dotted, format_report
 from dlvr_plugin.options.run import run_options
 from dlvr_plugin.options.set_names import distinct_names
 from dlvr_plugin.options.yaml_reader import Document
+from dlvr_plugin.run_checks.loss_options import find_drowned_losses, find_loop_arguments, find_wrong_weights
 
 _MAX_WORKERS_PER_CORE = 4
 _MAX_BLOCKS, _MAX_CHANNELS = 10**4, 10**6  # per network

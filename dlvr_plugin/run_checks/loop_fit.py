@@ -14,10 +14,10 @@ import numpy as np
 from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.registries import METRIC_REGISTRY
-from dlvr_plugin.evaluation.start.network_fit import trusted_spec
 from dlvr_plugin.evaluation.validation_frames import has_whole_clips
-from dlvr_plugin.options.find_problems import check_types
 from dlvr_plugin.options.problems import dotted
+from dlvr_plugin.run_checks.network_fit import trusted_spec
+from dlvr_plugin.run_checks.option_values import check_types
 
 _LOOPS = {'clips': 'VideoRecurrentModel', 'windows': 'VideoBaseModel', 'images': 'SRModel'}
 _DATASETS = {'clips': 'VideoRecurrentTestDataset', 'windows': 'VideoTestDataset', 'images': 'PairedImageDataset'}

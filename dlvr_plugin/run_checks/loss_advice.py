@@ -13,7 +13,7 @@ from dlvr_plugin.losses.combined_loss import CombinedLoss
 from dlvr_plugin.losses.loss_lookup import find_loss
 from dlvr_plugin.losses.target_windows import find_frame_keys
 from dlvr_plugin.options.problems import KeyPath, dotted, typed_sections
-from dlvr_plugin.training.loss_sections import LossSection
+from dlvr_plugin.run_checks.loss_sections import LossSection
 
 
 class Call(NamedTuple):

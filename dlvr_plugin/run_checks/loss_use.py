@@ -17,8 +17,8 @@ from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.method._runtime.call_record import RECORDS
 from dlvr_plugin.options.problems import KeyPath, dotted, value_at
-from dlvr_plugin.training.loss_advice import Call, advise, record_call
-from dlvr_plugin.training.loss_sections import LossSection, match_losses
+from dlvr_plugin.run_checks.loss_advice import Call, advise, record_call
+from dlvr_plugin.run_checks.loss_sections import LossSection, match_losses
 from dlvr_plugin.weights.held_losses import log_recipes, modules_of
 
 PATIENCE = 3

@@ -8,7 +8,7 @@ from torch import nn
 
 from dlvr_plugin.archs.memory_format import convert_to_channels_last
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.weights.loaded_tensors import describe_partial_loads, record_load
+from dlvr_plugin.run_checks.loaded_tensors import describe_partial_loads, record_load
 
 
 def loaded(*parts, kind=nn.ModuleDict, **options):

@@ -9,14 +9,14 @@ import pytest
 import torch
 from torch import nn
 
-from dlvr_plugin.evaluation.start import check
-from dlvr_plugin.evaluation.start.network_fit import evaluating
 from dlvr_plugin.options.yaml_reader import read_file
+from dlvr_plugin.run_checks import stages as check
+from dlvr_plugin.run_checks.network_fit import evaluating
 from dlvr_plugin.training.precision import Precision
 from tests.basicsr_integration.stock_runs import weights_in
 from tests.command_line import dlvr
-from tests.evaluation.start.workspace import NO_VAL, VIMEO_TRAIN, included_file
 from tests.helpers import write_options
+from tests.run_checks.start.workspace import NO_VAL, VIMEO_TRAIN, included_file
 from tests.training.runs import assert_equal, finish, start_together
 
 pytestmark = pytest.mark.extended

@@ -3,7 +3,7 @@ import logging
 import pytest
 
 from tests.basicsr_integration.conftest import entry_point, pipeline  # noqa: F401
-from tests.evaluation.start.workspace import real_data  # noqa: F401
+from tests.run_checks.start.workspace import real_data  # noqa: F401
 
 
 @pytest.fixture

@@ -10,10 +10,10 @@ from typing import Any
 
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InvalidValueError, UserError
-from dlvr_plugin.data.dataset_checks import build_paired, check_layout, pairs_by_position
-from dlvr_plugin.data.sample_errors import missing_option
 from dlvr_plugin.options.problems import advise_on_missing, dotted
 from dlvr_plugin.options.set_names import name_apart
+from dlvr_plugin.run_checks.dataset_layout import build_paired, check_layout, pairs_by_position
+from dlvr_plugin.run_checks.sample_errors import missing_option
 
 
 def build_explained_dataset(
