@@ -11,9 +11,11 @@ LAYERS = [
     {'archs', 'losses', 'metrics', 'options', 'clips'},
     {'models', 'inference', 'data'},
     {'evaluation'},
+    {'run_checks'},
     {'training'},
-    {'basicsr_integration'},
-    {'_compat', 'tools', 'train', 'test'},
+    {'basicsr_integration', 'pipelines'},
+    {'tools'},
+    {'_compat', 'train', 'test'},
     {'cli'},
     {'__init__'},
 ]

@@ -23,7 +23,8 @@ def test_packages_import_only_from_lower_layers():
 
 
 def test_tools_import_only_from_lower_tools():
-    layers = [{'restoration'}, {'report'}, {'sweep', 'survey'}, {'__init__'}]
+    layers = [{'conversion', 'engine', 'scoring', 'video_writing'}, {'restoration', 'scaffold'}, {'report'}]
+    layers += [{'sweep', 'survey'}, {'__init__'}]
     assert wrong_imports(PACKAGE / 'tools', layers, 'dlvr_plugin.tools.') == []
 
 

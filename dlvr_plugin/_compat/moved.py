@@ -326,6 +326,8 @@ NAMES = {  # old name -> new name, for objects that were renamed or moved out of
     'archs.load_loss_net': 'weights.checkpoint.load_weights',
     'archs.loss_net_arch.load_loss_net': 'weights.checkpoint.load_weights',
     'basicsr_integration.patches.devices.init_dist_pytorch': 'basicsr_integration.patches.launchers.init_dist_pytorch',
+    'basicsr_integration.scripts.command_line.check_training_file': 'run_checks.script_arguments.check_training_file',
+    'basicsr_integration.scripts.command_line.warn_of_wrong_arguments': 'run_checks.script_arguments.warn_of_wrong_arguments',
     'checks.check_layers': 'method.paper.feature_matching.check_layers',
     **{
         f'{module}.plugin_options.{name}': f'_compat.option_search.{name}'

@@ -18,7 +18,7 @@ from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
 from dlvr_plugin.options.output_paths import resolve_output_paths
 from dlvr_plugin.options.user_classes import load_classes_of
 from dlvr_plugin.options.yaml_reader import Document, force, read_file
-from dlvr_plugin.run_checks.option_values import check_options, find_warnings
+from dlvr_plugin.run_checks.stages import check_options, find_warnings
 
 
 def parse_options(

@@ -20,8 +20,7 @@ from dlvr_plugin.evaluation.validation import validate
 from dlvr_plugin.evaluation.validation_metrics import load_metrics
 from dlvr_plugin.options.error_context import Refuses, naming_sections
 from dlvr_plugin.options.set_names import name_apart
-from dlvr_plugin.run_checks.dataset_layout import build_checked_dataset
-from dlvr_plugin.run_checks.stages import Pairs, check_start
+from dlvr_plugin.run_checks.stages import Pairs, build_checked_dataset, check_start
 
 Suggest = Callable[[dict[str, Any], dict[str, Any], Path], str]
 

@@ -18,7 +18,7 @@ from dlvr_plugin.core.stop_request import StopRequest
 from dlvr_plugin.evaluation.validation import validate
 from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.pipelines.training_setup import Training, load_state, prepare
-from dlvr_plugin.run_checks.loss_use import LossUse
+from dlvr_plugin.run_checks.stages import LossUse
 from dlvr_plugin.training.determinism import chosen_algorithms
 from dlvr_plugin.training.progress import Progress, init_wandb_logger
 from dlvr_plugin.training.protocols import GivenOptions

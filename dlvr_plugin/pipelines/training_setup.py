@@ -12,8 +12,7 @@ from dlvr_plugin.evaluation.validation_metrics import load_metrics
 from dlvr_plugin.options.error_context import naming_sections
 from dlvr_plugin.options.run_options import RunOptions
 from dlvr_plugin.run_checks.loss_sections import find_loss_sections
-from dlvr_plugin.run_checks.loss_use import LossUse
-from dlvr_plugin.run_checks.stages import Pairs, check_start
+from dlvr_plugin.run_checks.stages import LossUse, Pairs, check_start
 from dlvr_plugin.run_checks.trial_step import take_first_step
 from dlvr_plugin.training.freezing import finish_freezing
 from dlvr_plugin.training.loaders import build_train_loader, build_val_loaders, prefetch

@@ -1,41 +1,61 @@
-"""The start check of a training or test run, for BasicSR's scripts and the ``dlvr`` commands.
+"""The entry point of the checks of a training or test run. It lists them in the order in which a run reaches them.
 
-It judges outcomes: the loaded tensors, the output for a few crops, the first validation frame and the first step. It
-changes no weight, random state or sample order. It rejects only a run that has failed, or has loaded no tensor.
+1. Options, when the file has been read. ``check_options`` and ``find_warnings`` check each value (``option_values``,
+   ``loss_options``). BasicSR's scripts also call ``check_training_file`` and ``warn_of_wrong_arguments``
+   (``script_arguments``), and ``reject_misplaced_losses`` once the model exists (``built_losses``).
+2. Data, when a dataset is built. The ``dlvr`` commands call ``build_checked_dataset`` (``dataset_layout``,
+   ``sample_errors``), and BasicSR's scripts call ``build_explained_dataset`` (``script_datasets``).
+3. Weights, when the model has been built. ``check_start`` reports a checkpoint that fits only in part
+   (``loaded_tensors``).
+4. The first step. ``check_start`` then takes a trial step (``trial_step``) or watches the real one (``step_watch``,
+   ``step_errors``), and tries the first validation frame (``validation_errors``, ``loop_fit``, ``network_fit``). Last,
+   it compares the starting model's output with the data (``starting_model``, ``starting_point``, ``pairs``,
+   ``shifts``). During the first steps, ``LossUse`` reports unused losses (``loss_use``, ``loss_sections``,
+   ``loss_advice``).
 
-It calls only known code (see ``is_known_code``), and only observes the real calls of a user's code.
+The manual calls stages 3 and 4 "the start check". It changes no weight, random state or sample order, and rejects only
+a run that has failed or has loaded no tensor. It calls only known code (see ``is_known_code``), and only observes the
+real calls of a user's code.
 """
 
-import os
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager, nullcontext
 from functools import partial
-from typing import Any, Literal
+from typing import Any
 
 from dlvr_plugin.core.basicsr_api import get_logger
-from dlvr_plugin.core.errors import CheckpointError, FailedStepError
+from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.known_code import is_known_code
-from dlvr_plugin.core.random_state import random_states_kept
-from dlvr_plugin.core.wrappers import Function, wrap
-from dlvr_plugin.evaluation.own_loops import has_stock_loop
-from dlvr_plugin.evaluation.validation import repeat_start_warning, try_validation
+from dlvr_plugin.core.wrappers import wrap
+from dlvr_plugin.evaluation.validation import try_validation
 from dlvr_plugin.options.capabilities import capabilities_of
-from dlvr_plugin.options.set_names import repeats_earlier_set
-from dlvr_plugin.run_checks.loaded_tensors import describe_partial_loads, partial_loads
-from dlvr_plugin.run_checks.loop_fit import explain_loop
-from dlvr_plugin.run_checks.network_fit import describe_output, explain_by_spec, trusted_spec
-from dlvr_plugin.run_checks.pairs import NUM_FRAMES, isolated, read_short_sample, training_pairs, validation_pairs
-from dlvr_plugin.run_checks.starting_point import compare_pairs
-from dlvr_plugin.run_checks.step_errors import (
-    describe_failed_network,
-    explain_misfit,
-    may_be_misfit,
-    report_broadcasts,
-)
+from dlvr_plugin.run_checks.built_losses import reject_misplaced_losses
+from dlvr_plugin.run_checks.dataset_layout import build_checked_dataset
+from dlvr_plugin.run_checks.loaded_tensors import describe_partial_loads
+from dlvr_plugin.run_checks.loss_use import LossUse
+from dlvr_plugin.run_checks.option_values import check_options, find_warnings
+from dlvr_plugin.run_checks.script_arguments import check_training_file, warn_of_wrong_arguments
+from dlvr_plugin.run_checks.script_datasets import build_explained_dataset
+from dlvr_plugin.run_checks.skipping import skipped_on_error
+from dlvr_plugin.run_checks.starting_model import Pairs, compare_with_data, find_option_mismatch
+from dlvr_plugin.run_checks.step_errors import report_broadcasts
 from dlvr_plugin.run_checks.step_watch import watch_first_steps
+from dlvr_plugin.run_checks.validation_errors import explaining_validation, find_misfit, validate_and_explain
 
-Pairs = Literal['none', 'known', 'all']
-_PLAIN_TESTS = ('SRModel.test', 'VideoRecurrentModel.test')  # others may pad the frames, as SwinIRModel does
+__all__ = [  # noqa: RUF022  in the order of the stages
+    'check_options',
+    'find_warnings',
+    'check_training_file',
+    'warn_of_wrong_arguments',
+    'reject_misplaced_losses',
+    'build_checked_dataset',
+    'build_explained_dataset',
+    'check_start',
+    'Pairs',
+    'LossUse',
+]
+
+_Naming = Callable[..., AbstractContextManager[Any]]
 
 
 def check_start(
@@ -46,7 +66,7 @@ def check_start(
     pairs: Pairs = 'known',
     has_own_loop: bool = False,
     trial_step: Callable[[], object] | None = None,
-    naming: Callable[..., AbstractContextManager[Any]] = lambda *key: nullcontext(),
+    naming: _Naming = lambda *key: nullcontext(),
 ) -> None:
     """Check a newly built model against its checkpoint and data, log the warnings, and watch its first steps.
 
@@ -67,46 +87,19 @@ def check_start(
         UserError: If the checkpoint supplies no tensor, or the first validation frame or the trial step fails.
     """
     model.start_warnings, model.start_conflicts = [], []
-    opt, warn = model.opt, partial(_warn, model.start_warnings)
     # A user's script or model may load weights, convert the frames or call the networks in any way.
-    is_known_script = capabilities_of(opt).has_safeguards
-    is_known = is_known_script and is_known_code(model)
+    is_known = capabilities_of(model.opt).has_safeguards and is_known_code(model)
     with naming():
-        with _optional('the loaded tensors', CheckpointError):
-            for text in describe_partial_loads(model, is_known=is_known):
-                warn(text)
-        if opt['is_train']:
-            _check_steps(model, trial_step)
-    model.explaining_validation = partial(_explaining_validation, model, dict(loaders), is_padded=True)
-    for section, loader in loaders.items():
-        if not has_own_loop:
-            guard = naming('datasets', section) if is_known_script else _optional(f'datasets.{section}')
-            with guard, model.explaining_validation(loader):
-                try_validation(model, loader, may_run_anything=pairs == 'all')
-        elif is_known and opt['is_train']:
-            with _optional(f'datasets.{section}'):
-                if misfit := _find_misfit(model, section, loader.dataset, is_padded=False):
-                    warn(f'{misfit} The first validation will fail.')
-    if has_own_loop and loaders:
-        model.validation = wrap(model.validation, partial(_validate_and_explain, model, dict(loaders)))
+        _check_weights(model, is_known=is_known)
+        if model.opt['is_train']:
+            _check_first_step(model, trial_step)
+    model.explaining_validation = partial(explaining_validation, model, dict(loaders), is_padded=True)
+    if has_own_loop:
+        _check_own_validation(model, loaders, is_known=is_known)
+    else:
+        _try_first_frames(model, loaders, naming, may_run_anything=pairs == 'all')
     if is_known:
-        with _optional('the starting model'):
-            datasets = {'train': train_set} if train_set is not None else {}
-            datasets |= {section: loader.dataset for section, loader in loaders.items()}
-            # One mismatch also causes the later ones, which would only name wrong causes.
-            if mismatch := _check_options(model, datasets) or _compare_with_data(model, datasets, pairs):
-                warn(mismatch)
-
-
-@contextmanager
-def _optional(subject: str, *intended: type[Exception]) -> Iterator[None]:
-    """Skip a part of the check if it fails, because the run itself may work."""
-    try:
-        yield
-    except intended:
-        raise
-    except Exception as error:
-        get_logger().info(f'The start check skips {subject}: {error!r:.200}')
+        _check_starting_model(model, loaders, train_set, pairs)
 
 
 def _warn(found: list[str], text: str) -> None:
@@ -114,9 +107,15 @@ def _warn(found: list[str], text: str) -> None:
     get_logger().warning(text)
 
 
-def _check_steps(model: Any, trial_step: Callable[[], object] | None) -> None:
+def _check_weights(model: Any, *, is_known: bool) -> None:
+    with skipped_on_error('the loaded tensors', CheckpointError):
+        for text in describe_partial_loads(model, is_known=is_known):
+            _warn(model.start_warnings, text)
+
+
+def _check_first_step(model: Any, trial_step: Callable[[], object] | None) -> None:
     warnings, conflicts = model.start_warnings, model.start_conflicts
-    with _optional('the first steps'):
+    with skipped_on_error('the first steps'):
         report_broadcasts(model, partial(_warn, conflicts), partial(_warn, warnings))
         watch_first_steps(model, is_strict=trial_step is not None)
     if trial_step is not None:
@@ -126,100 +125,28 @@ def _check_steps(model: Any, trial_step: Callable[[], object] | None) -> None:
             get_logger().warning(text)
 
 
-def _has_weights(opt: Mapping[str, Any]) -> bool:
-    return bool(opt['path'].get('pretrain_network_g')) or opt['network_g'].get('type') == 'SpandrelNet'
+def _try_first_frames(model: Any, loaders: Mapping[str, Any], naming: _Naming, *, may_run_anything: bool) -> None:
+    is_known_script = capabilities_of(model.opt).has_safeguards
+    for section, loader in loaders.items():
+        guard = naming('datasets', section) if is_known_script else skipped_on_error(f'datasets.{section}')
+        with guard, model.explaining_validation(loader):
+            try_validation(model, loader, may_run_anything=may_run_anything)
 
 
-def _check_options(model: Any, datasets: Mapping[str, Any]) -> str | None:
-    """Return a mistake that is certain without any data, and that a static or flat scene would hide."""
-    opt, net, spec = model.opt, model.get_bare_model(model.net_g), trusted_spec(model.opt)
-    is_centered = datasets and all(map(is_known_code, datasets.values()))
-    if spec and is_centered and (problem := spec.describe_off_center()):
-        return problem
-    if not opt['is_train'] and not _has_weights(opt) and is_known_code(net) and [*net.parameters()]:
-        return 'path.pretrain_network_g is not set, so the test scores random weights. Set it to a checkpoint.'
-    return None
+def _check_own_validation(model: Any, loaders: Mapping[str, Any], *, is_known: bool) -> None:
+    if is_known and model.opt['is_train']:
+        for section, loader in loaders.items():
+            with skipped_on_error(f'datasets.{section}'):
+                if misfit := find_misfit(model, section, loader.dataset, is_padded=False):
+                    _warn(model.start_warnings, f'{misfit} The first validation will fail.')
+    if loaders:
+        model.validation = wrap(model.validation, partial(validate_and_explain, model, dict(loaders)))
 
 
-def _compare_with_data(model: Any, datasets: Mapping[str, Any], pairs: Pairs) -> str | None:
-    """Return the first mismatch between the inputs, the output of the starting model and the ground truth."""
-    opt, net = model.opt, model.get_bare_model(model.net_g)
-    if pairs == 'none' or opt['path'].get('resume_state') or opt.get('rank'):
-        return None
-    if not (_has_weights(opt) and 'g' not in partial_loads(model) and (pairs == 'all' or is_known_code(net))):
-        net = None
-    for section, dataset in datasets.items():
-        with _optional(f'the comparison with datasets.{section}'):
-            is_readable = pairs == 'all' or is_known_code(dataset)
-            if is_readable and (net is not None or opt['datasets'][section].get('dataroot_lq')):
-                sample = training_pairs if section == 'train' else validation_pairs
-                for warning in compare_pairs(opt, section, sample(opt, dataset), net).warnings:
-                    return warning
-    return None
-
-
-def _find_misfit(model: Any, section: str, dataset: Any, *, is_padded: bool) -> str | None:
-    """Return why a known model cannot validate on the first sample of a known dataset, without running the model."""
-    if not (is_known_code(model) and is_known_code(dataset) and has_stock_loop(type(model))):
-        return None
-    opt, spec, dataset = model.opt, trusted_spec(model.opt), isolated(dataset)
-    with random_states_kept():
-        if (conflict := not is_padded and explain_loop(model, section, dataset)) or spec is None:
-            return conflict or None
-        sample = read_short_sample(dataset, 0, max(NUM_FRAMES, spec.min_frames))
-    lq, gt, size = sample['lq'][None], sample.get('gt'), sample['lq'].shape[-2:]
-    if problem := spec.takes != 'frame' and lq.dim() == 5 and explain_by_spec(opt, section, lq.shape):
-        return problem
-    if not is_padded and model.test.__qualname__ in _PLAIN_TESTS and any(each != spec.padded(each) for each in size):
-        return (
-            f'datasets.{section}: network_g requires a height and width that are a multiple of {spec.multiple} and at '
-            f'least {spec.padded(1)}, got {size[0]}x{size[1]}. Crop the frames, or use type: ClipTestDataset.'
-        )
-    if gt is None or not (spec.scale and opt['val'].get('metrics')):
-        return None
-    return describe_output(opt, section, lq.shape, (gt.shape[-3], *(spec.scale * each for each in size)), gt.shape)
-
-
-@contextmanager
-def _explaining_validation(model: Any, loaders: Mapping[str, Any], loader: Any, *, is_padded: bool) -> Iterator[None]:
-    """Raise InvalidValueError if validation fails because of the options. The plugin's loop ``is_padded``."""
-    earlier = id(vars(model).get('output'))
-    try:
-        yield
-    except Exception as error:
-        problem = None
-        with suppress(Exception):  # a failed explanation must not hide the error
-            (section,) = (key for key, each in loaders.items() if each is loader)
-            # BasicSR's loops fail with any kind of exception on a sample of another kind.
-            if not is_padded or may_be_misfit(model, error):
-                problem = _find_misfit(model, section, loader.dataset, is_padded=is_padded)
-            spec = trusted_spec(model.opt)
-            has_output = id(vars(model).get('output')) != earlier and not (spec and spec.padded(1) > 1)
-            problem = problem or explain_misfit(model, error, section, has_output=has_output)
-            problem = problem or describe_failed_network(model, error, section)
-        if problem:
-            raise FailedStepError(problem) from error
-        raise
-
-
-@contextmanager
-def _saving_apart(opt: Mapping[str, Any], dataset: Any) -> Iterator[None]:
-    """Give a set its own folder if it would replace another's images, because SRModel omits its name in training."""
-    name, paths = str(getattr(dataset, 'opt', {}).get('name')), opt['path']
-    if not (opt['is_train'] and repeats_earlier_set(opt['datasets'], name) and (root := paths.get('visualization'))):
-        yield
-        return
-    paths['visualization'] = os.path.join(root, name)
-    try:
-        yield
-    finally:
-        paths['visualization'] = root
-
-
-def _validate_and_explain(model: Any, loaders: Mapping[str, Any], run: Function, /, *args: Any, **kwargs: Any) -> Any:
-    loader = args[0] if args else kwargs.get('dataloader')
-    dataset = getattr(loader, 'dataset', None)
-    with _explaining_validation(model, loaders, loader, is_padded=False), _saving_apart(model.opt, dataset):
-        result = run(*args, **kwargs)
-    repeat_start_warning(model)
-    return result
+def _check_starting_model(model: Any, loaders: Mapping[str, Any], train_set: Any, pairs: Pairs) -> None:
+    with skipped_on_error('the starting model'):
+        datasets = {'train': train_set} if train_set is not None else {}
+        datasets |= {section: loader.dataset for section, loader in loaders.items()}
+        # One mismatch also causes the later ones, which would only name wrong causes.
+        if mismatch := find_option_mismatch(model, datasets) or compare_with_data(model, datasets, pairs):
+            _warn(model.start_warnings, mismatch)

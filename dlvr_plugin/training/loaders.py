@@ -28,8 +28,8 @@ from dlvr_plugin.core.workers import STOP_SIGNALS, describe_dead_worker, ignore_
 from dlvr_plugin.data.clip_frames import disable_clip_caches
 from dlvr_plugin.options.error_context import naming_sections
 from dlvr_plugin.options.set_names import name_apart
-from dlvr_plugin.run_checks.dataset_layout import build_checked_dataset
 from dlvr_plugin.run_checks.sample_errors import read_sample
+from dlvr_plugin.run_checks.stages import build_checked_dataset
 from dlvr_plugin.training.protocols import GivenOptions
 
 Place = tuple[int, int]  # epoch, index in the enlarged dataset

@@ -15,7 +15,6 @@ import yaml
 
 from dlvr_plugin.basicsr_integration.scripts.plugin_options import uses_plugin
 from dlvr_plugin.core.basicsr_api import get_logger
-from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.requirements import explain_missing_package
 from dlvr_plugin.core.run_devices import gpus_of_run
 from dlvr_plugin.options.given_options import GivenOptions
@@ -119,24 +118,6 @@ def read_forced_sections(opt: dict[str, Any], forced: Sequence[str]) -> None:
         if re.fullmatch(r'\{\s*\w+: .*\}', text) and value_at(opt, (*path, name)) == text:
             force(parsed := Document('', {}), [f'section={text}'])
             value_at(opt, tuple(path))[name] = parsed.value['section']
-
-
-def check_training_file(opt: Mapping[str, Any]) -> None:
-    """Raise InvalidValueError if the options cannot be used for training."""
-    if not opt.get('train'):
-        raise InvalidValueError(f'{opt["name"]} has no train section. Run a test file with python -m basicsr.test.')
-
-
-def warn_of_wrong_arguments(opt: Mapping[str, Any]) -> None:
-    """Log a warning for a training file in a test, and for each override that has dots instead of colons."""
-    if not opt['is_train'] and 'train' in (opt.get('datasets') or ()):
-        get_logger().warning(
-            f'{opt["name"]} is a training file, so this also tests its training set, and loads path.pretrain_network_g '
-            'instead of its result. Pass the matching test file to -opt.'
-        )
-    for key in map(str, opt):
-        if '.' in key and key.partition('.')[0] in opt:
-            get_logger().warning(f'{key} has no effect. With --force_yml, write {key.replace(".", ":")}=VALUE.')
 
 
 def _read_arguments(argv: Sequence[str]) -> argparse.Namespace:

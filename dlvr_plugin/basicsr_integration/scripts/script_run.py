@@ -20,11 +20,9 @@ from dlvr_plugin.basicsr_integration.patches import loss_states, speedups, unuse
 from dlvr_plugin.basicsr_integration.scripts.command_line import (
     TolerantOptions,
     adapt_argument,
-    check_training_file,
     read_forced_sections,
     read_num_gpu,
     reading_utf8,
-    warn_of_wrong_arguments,
 )
 from dlvr_plugin.basicsr_integration.scripts.guarded_training import GuardedTraining
 from dlvr_plugin.basicsr_integration.scripts.plugin_options import (
@@ -57,14 +55,16 @@ from dlvr_plugin.options.arguments import check_launcher
 from dlvr_plugin.options.capabilities import Capabilities, capabilities_of, decide_capabilities
 from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
 from dlvr_plugin.options.output_paths import resolve_output_paths
-from dlvr_plugin.run_checks.built_losses import (
-    explaining_loss_options,
-    reject_misplaced_losses,
-    warn_of_drowned_losses,
-)
+from dlvr_plugin.run_checks.built_losses import explaining_loss_options, warn_of_drowned_losses
 from dlvr_plugin.run_checks.loss_sections import find_loss_sections
-from dlvr_plugin.run_checks.script_datasets import build_explained_dataset
-from dlvr_plugin.run_checks.stages import Pairs, check_start
+from dlvr_plugin.run_checks.stages import (
+    Pairs,
+    build_explained_dataset,
+    check_start,
+    check_training_file,
+    reject_misplaced_losses,
+    warn_of_wrong_arguments,
+)
 from dlvr_plugin.training.determinism import chosen_algorithms
 from dlvr_plugin.training.finite_tensors import FiniteTensors
 from dlvr_plugin.training.freezing import finish_freezing

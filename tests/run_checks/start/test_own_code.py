@@ -16,7 +16,7 @@ from basicsr.utils.registry import METRIC_REGISTRY
 
 from dlvr_plugin.basicsr_integration.scripts import script_run
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.run_checks import stages as check
+from dlvr_plugin.run_checks import stages
 from tests.command_line import dlvr
 from tests.helpers import write_options
 from tests.run_checks.start.workspace import NO_VAL, SCRATCH, included_file
@@ -123,9 +123,9 @@ def test_own_script_with_two_training_sets_gets_no_warning(real_data, tmp_path, 
     assert list(inspect.signature(model.optimize_parameters).parameters) == ['current_iter']
 
 
-@pytest.mark.parametrize('part', ['describe_partial_loads', 'report_broadcasts', '_find_misfit', '_check_options'])
+@pytest.mark.parametrize('part', ['describe_partial_loads', 'report_broadcasts', 'find_misfit', 'find_option_mismatch'])
 def test_run_continues_if_a_part_of_the_check_fails(pipeline, real_data, monkeypatch, host_log, part):
-    monkeypatch.setattr(check, part, lambda *_, **__: {}['unexpected'])
+    monkeypatch.setattr(stages, part, lambda *_, **__: {}['unexpected'])
     pipeline(included_file('stock', real_data, {'train.total_iter': 0}))
     assert any('The start check skips' in line for line in host_log)
 
