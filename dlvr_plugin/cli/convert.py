@@ -45,7 +45,8 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.core.filesystem.outputs import check_output
     from dlvr_plugin.core.filesystem.stamps import stamp
     from dlvr_plugin.tools.conversion.published_weights import convert
-    from dlvr_plugin.weights.checkpoint import DESCRIPTION, checkpoint_bytes, describe_network, is_own_weight_file
+    from dlvr_plugin.weights.checkpoint import checkpoint_bytes, is_own_weight_file
+    from dlvr_plugin.weights.description import DESCRIPTION, describe_network
     from dlvr_plugin.weights.mmagic_format import to_mmagic
     from dlvr_plugin.weights.onnx_files import reject_onnx
 

@@ -1,4 +1,4 @@
-"""Atomic checkpoint saving, safe loading without code execution, and checkpoint metadata.
+"""Writes checkpoint files atomically, and reads them without executing code.
 
 A network checkpoint is a dictionary with a state dict under ``params`` (and optionally ``params_ema``) and architecture
 metadata under ``description``. A safetensors file contains a single state dict and stores the architecture metadata as
@@ -10,27 +10,23 @@ import hashlib
 import io
 import json
 import os
-import shutil
-import struct
 import zipfile
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, BinaryIO
 
 import torch
 from torch import Tensor, nn
 
-from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import CheckpointError, DataError
 from dlvr_plugin.core.filesystem.files import write_atomic
 from dlvr_plugin.core.filesystem.regular_files import hash_open, open_regular
 from dlvr_plugin.core.filesystem.stamps import has_stamp
 from dlvr_plugin.core.names import shorten
-from dlvr_plugin.core.typed_values import as_yaml, plain
-from dlvr_plugin.core.version import __version__
+from dlvr_plugin.weights.description import DESCRIPTION, description_in, name_checkpoint, with_free_center
 from dlvr_plugin.weights.foreign_names import with_basicsr_names
-from dlvr_plugin.weights.legacy_format import MAX_STORAGES, convert_to_zip, is_legacy
+from dlvr_plugin.weights.legacy_format import convert_to_zip, is_legacy
 from dlvr_plugin.weights.model_zoo import (
     BASE,
     EDVR_FOLDER,
@@ -40,18 +36,9 @@ from dlvr_plugin.weights.model_zoo import (
     fetch_model,
     resolve_weights,
 )
+from dlvr_plugin.weights.state_dicts import SAFETENSORS, check_weights, name_kind, weights_in
 from dlvr_plugin.weights.unpickling import unpickle
-
-DESCRIPTION = 'description'  # key of the description in a checkpoint, and in the metadata of a safetensors file
-
-_SAFETENSORS = '.safetensors'
-# State dict keys in order of preference, including the names that other frameworks use.
-_STATE_DICT_KEYS = ('params_ema', 'params', 'params-ema', 'state_dict', 'model_state_dict', 'model', 'net')
-
-_ZIP_SIGNATURE = b'PK\3\4'
-_LOCAL_HEADER = struct.Struct('<4s22xHH')  # signature, then the lengths of name and extra field
-_IS_ENCRYPTED = 1
-_ALWAYS_UNPACKED, _MAX_COMPRESSION_RATIO = 2**26, 20  # trained weights compress by a factor of 1 to 2
+from dlvr_plugin.weights.zip_archive import ZIP_SIGNATURE, check_archive
 
 
 def checkpoint_bytes(content: Mapping[str, Any]) -> bytes:
@@ -102,7 +89,7 @@ def read_checkpoint(path: str | Path) -> dict[str, Any]:
     if not os.path.lexists(path) and (advice := advise_on_missing(path) + advise_on_names(path)):
         raise CheckpointError(f'{path} does not exist.{advice}')
     with open_regular(path, error=CheckpointError) as file, wrap_read_errors(path):
-        if path.suffix.lower() == _SAFETENSORS or has_safetensors_header(path):
+        if path.suffix.lower() == SAFETENSORS or has_safetensors_header(path):
             return _read_safetensors(path)
         return _read_open(file, path)
 
@@ -163,14 +150,14 @@ def _read_open(file: BinaryIO, path: Path) -> dict[str, Any]:
         file.seek(0)
         if is_legacy(file):
             file = convert_to_zip(file)
-        elif file.read(len(_ZIP_SIGNATURE)) == _ZIP_SIGNATURE:
+        elif file.read(len(ZIP_SIGNATURE)) == ZIP_SIGNATURE:
             file = check_archive(file, path)
         else:  # PyTorch would try its own legacy loaders, which executed code before 2.6
             raise zipfile.BadZipFile('unknown format')
         file.seek(0)
         content = unpickle(file)
     if not isinstance(content, dict):
-        raise CheckpointError(f'{path} is not a checkpoint: it contains {_name_kind(content)} instead of a dict.')
+        raise CheckpointError(f'{path} is not a checkpoint: it contains {name_kind(content)} instead of a dict.')
     return content
 
 
@@ -217,140 +204,6 @@ def read_weights(path: str | Path, param_key: str | None = 'params') -> dict[str
     return weights_in(read_checkpoint(path), path, param_key)
 
 
-def key_to_restore_with(content: Mapping[str, Any], path: str | Path) -> str | None:
-    """Return the default state dict key for inference and testing, preferring the EMA weights.
-
-    Return None for a bare state dict, which is the format of most community checkpoints. The choice is logged if the
-    checkpoint contains both ``params_ema`` and ``params``.
-    """
-    keys = [key for key in _STATE_DICT_KEYS if isinstance(content.get(key), Mapping)]
-    if keys[:2] == ['params_ema', 'params']:
-        get_logger().info(f'{path}: using the EMA weights (params_ema) instead of the latest weights (params).')
-    if len(content) == 1 and all(isinstance(value, Mapping) for value in content.values()):
-        keys = list(content)  # the only key, whatever its name, such as 'generator'
-    is_plain = all(isinstance(value, Tensor) for value in content.values())
-    return keys[0] if keys else None if is_plain else 'params'
-
-
-def weights_in(content: Mapping[str, Any], path: str | Path, param_key: str | None = 'params') -> dict[str, Tensor]:
-    """Extract the state dict stored under ``param_key`` from a loaded checkpoint. See ``read_weights`` for details.
-
-    Raises:
-        CheckpointError: The key is missing, or its value is not a mapping from names to plain tensors.
-    """
-    path, found = Path(path), content
-    if {'iter', 'optimizers', 'schedulers'} <= content.keys() and param_key not in content:
-        raise CheckpointError(_explain_training_state(content, path))
-    if path.suffix.lower() == _SAFETENSORS:
-        found = content[param_key if param_key == 'params_ema' and param_key in content else 'params']
-    elif param_key is not None:
-        if param_key not in content and 'params' in content:
-            get_logger().info(f'The key {param_key} does not exist in {path}. Loading params instead.')
-            param_key = 'params'
-        if param_key in content:
-            found = content[param_key]
-        elif content and all(isinstance(value, Tensor) for value in content.values()):
-            param_key = None  # a bare state dict, like most community checkpoints
-        else:
-            raise CheckpointError(f'{path} has no key {param_key!r}. {_advise_on_keys(content)}')
-    where = str(path) if param_key is None or path.suffix.lower() == _SAFETENSORS else f'{path} (key {param_key})'
-    if not isinstance(found, Mapping):
-        raise CheckpointError(f'{where} is not a state dict: expected named tensors, got {_name_kind(found)}.')
-    for name, value in found.items():
-        if problem := _find_weight_problem(name, value):
-            raise CheckpointError(f'{where} is not a valid state dict: {problem}.')
-    return {name.removeprefix('module.'): value for name, value in found.items()}
-
-
-def _explain_training_state(state: Mapping[str, Any], path: Path) -> str:
-    models = path.parent.parent / 'models' if path.parent.name == 'training_states' else Path('models')
-    note = ' The T of LearnedPerceptualLoss cannot be used as a frozen network.' if 'losses' in state else ''
-    return (
-        f'{path} is a training state, not the weights of a network. Use {models / f"net_g_{path.stem}.pth"} for the '
-        f'generator, or the net_t_*.pth of a DiscriminativeSpaceModel run for the loss network T.{note}'
-    )
-
-
-def _advise_on_keys(content: Mapping[str, Any]) -> str:
-    keys = [
-        _shorten(key)
-        for key, value in content.items()
-        if isinstance(value, Mapping) and all(isinstance(each, Tensor) for each in value.values())
-    ]
-    if not keys:
-        return 'None of its keys contains a state dict. Use a file with network weights.'
-    return f'Keys with weights: {", ".join(keys[:3])}{", ..." * (len(keys) > 3)}. Set param_key_* to one of them.'
-
-
-def _find_weight_problem(name: Any, value: Any) -> str | None:
-    if not isinstance(name, str):
-        return f'the name {_shorten(name)} is {_name_kind(name)}, not a string'
-    if not isinstance(value, Tensor):
-        return f'{_shorten(name)} is {_name_kind(value)}, not a tensor'
-    for is_unsupported, kind in (
-        (value.is_meta, 'a meta tensor (a shape without data)'),
-        (value.is_nested, 'a nested tensor'),
-        (value.is_quantized, 'a quantized tensor'),
-        (value.layout != torch.strided, 'a sparse tensor'),
-        (value.is_complex(), 'a complex tensor'),
-    ):
-        if is_unsupported:
-            return f'{_shorten(name)} is {kind}, which is not supported'
-    return None
-
-
-def _name_kind(value: Any) -> str:
-    if value is None:
-        return 'None'
-    name = type(value).__name__
-    return f'{"an" if name[0] in "aeiouAEIOU" else "a"} {name}'
-
-
-def _shorten(value: Any) -> str:
-    text = value if isinstance(value, str) else f'{value!r:.60}' if isinstance(value, (int, float)) else '(...)'
-    text = text.encode(errors='backslashreplace').decode()
-    return shorten(text)
-
-
-def check_weights(
-    found: Mapping[str, Any],
-    wanted: Mapping[str, Any],
-    *,
-    where: str,
-    network: str,
-    is_strict: bool = True,
-    option: str | None = None,
-) -> None:
-    """Check that the tensor names and shapes of a loaded state dict, ``found``, match a network's, ``wanted``.
-
-    Without ``is_strict``, one matching tensor is enough. Errors name the file ``where`` and the ``network``. If most
-    tensors match, they suggest disabling ``option``, which controls strict loading.
-
-    Raises:
-        CheckpointError: The weights belong to a different network. The message names the first mismatched tensor.
-    """
-    found_shapes, wanted_shapes = (
-        {name: tuple(value.shape) for name, value in each.items() if hasattr(value, 'shape')}
-        for each in (found, wanted)
-    )
-    wrong = [name for name, shape in wanted_shapes.items() if found_shapes.get(name) != shape]
-    extra = [name for name in found_shapes if name not in wanted_shapes]
-    if (wrong or extra) if is_strict else len(wrong) == len(wanted_shapes):
-        first = (wrong or extra)[0]
-        fitting = len(wanted_shapes) - len(wrong)
-        remedy = ' Match the network options to the checkpoint, or choose another file.'
-        if option and fitting > len(wrong):
-            remedy = f' To load the {fitting} matching tensors and train the rest from scratch, set {option}: false.'
-        if 'conv_first_3.weight' in extra and 'pcd_align.cas_dcnpack.weight' in found:
-            remedy = ' This EDVR has HR_in without predeblur, a variant of the first release that BasicSR cannot run.'
-        raise CheckpointError(
-            f'{where} does not match {network}: {len(wrong)} of {len(wanted_shapes)} tensors are missing or have a '
-            f'different shape, and {len(extra)} are unexpected. For example, {first} is '
-            f'{found_shapes.get(first, "missing")} in the file and {wanted_shapes.get(first, "missing")} in the '
-            f'network.{remedy}'
-        )
-
-
 def load_weights(net: nn.Module, path: str | Path, *, param_key: str | None = 'params') -> None:
     """Load a checkpoint written by BasicSR or ``dlvr export`` into a network.
 
@@ -361,141 +214,3 @@ def load_weights(net: nn.Module, path: str | Path, *, param_key: str | None = 'p
     weights = weights_in(with_basicsr_names(content, net.state_dict()) or content, path, param_key)
     check_weights(weights, net.state_dict(), where=name_checkpoint(content, path), network=type(net).__name__)
     net.load_state_dict(weights)
-
-
-def name_checkpoint(content: Mapping[str, Any], path: str | Path) -> str:
-    """Return the path of a checkpoint for an error message, followed by the network options that it records."""
-    with suppress(CheckpointError):
-        if description := description_in(content, path):
-            options = ', '.join(f'{key}: {as_yaml(value)}' for key, value in description['network'].items())
-            return f'{path}, which was saved from {{{shorten(options, 300)}}},'
-    return str(path)
-
-
-def describe_network(opt: Mapping[str, Any], label: str) -> dict[str, Any] | None:
-    """Build the architecture metadata to save with a network, or return None if the options do not define the network.
-
-    ``label`` is ``net_g``, ``net_t`` or ``net_d``. The result is a dict of plain values with the keys ``network`` (the
-    network's options), ``scale``, ``run`` and ``version``.
-    """
-    network = opt.get(label.replace('net_', 'network_'))
-    if not isinstance(network, Mapping):
-        return None
-    return {
-        'version': __version__,
-        'run': str(opt.get('name', '')),
-        'scale': opt.get('scale', 1),
-        'network': plain(network),
-    }
-
-
-def with_free_center(network: Mapping[str, Any]) -> dict[str, Any]:
-    """Return network options in which an EDVR that restores its middle frame also does so with another ``num_frame``.
-
-    >>> with_free_center({'type': 'EDVR', 'center_frame_idx': 2})
-    {'type': 'EDVR', 'num_frame': 5, 'center_frame_idx': None}
-    """
-    num_frame = network.get('num_frame', 5)
-    if network.get('type') != 'EDVR' or network.get('center_frame_idx') != num_frame // 2:
-        return dict(network)
-    others = {key: value for key, value in network.items() if key != 'center_frame_idx'}
-    return {**others, 'num_frame': num_frame, 'center_frame_idx': None}
-
-
-def description_in(content: Mapping[str, Any], path: str | Path) -> dict[str, Any] | None:
-    """Return the architecture metadata of a loaded checkpoint (see ``describe_network``).
-
-    Return None if the checkpoint has no metadata, for example if it was saved by BasicSR or by an older version.
-
-    Raises:
-        CheckpointError: The metadata has an unsupported format.
-    """
-    found = content.get(DESCRIPTION)
-    is_valid = found is None or (isinstance(found, dict) and isinstance(found.get('network'), dict))
-    try:
-        json.dumps(found)
-    except (TypeError, ValueError, RecursionError):  # tensors, for example, cannot be stored as JSON metadata
-        is_valid = False
-    if not is_valid:
-        raise CheckpointError(
-            f'{path} has a network description in an unsupported format. Specify the network in an option file.'
-        )
-    return found
-
-
-def check_archive(file: BinaryIO, path: Path) -> BinaryIO:
-    """Validate the zip archive of a checkpoint and return a file that ``torch.load`` can read.
-
-    PyTorch verifies neither checksums nor uncompressed sizes, so a small archive could expand to fill all available
-    memory. A compressed archive is accepted if it expands to at most 64 MiB or 20 times its compressed size.
-
-    Raises:
-        CheckpointError: The archive has encrypted, overlapping or too many entries, or exceeds the size limit.
-        zipfile.BadZipFile: The archive is corrupt.
-    """
-    with zipfile.ZipFile(file) as archive:
-        members = archive.infolist()
-        if len(members) > MAX_STORAGES:
-            raise CheckpointError(
-                f'{path} is not a checkpoint: the archive has {len(members)} entries, but the limit is {MAX_STORAGES}.'
-            )
-        _check_compression(members, file.seek(0, io.SEEK_END), path)
-        end = 0
-        for member in sorted(members, key=lambda member: member.header_offset):
-            if member.header_offset < end:
-                raise CheckpointError(
-                    f'{path} is not a valid PyTorch checkpoint: the zip entry {member.filename!r:.60} overlaps '
-                    'another entry. Nothing was extracted.'
-                )
-            end = member.header_offset + _local_size(file, member)
-        if end > archive.start_dir:
-            raise zipfile.BadZipFile('a zip entry overlaps the central directory')
-        if any(member.compress_type != zipfile.ZIP_STORED for member in members):
-            return _repacked(archive, path)
-        archive.filelist = [member for member in members if member.CRC]  # all 0 if saved with checksums disabled
-        if archive.testzip() is not None:
-            raise zipfile.BadZipFile('checksum mismatch')
-    return file
-
-
-def _check_compression(members: list[zipfile.ZipInfo], size: int, path: Path) -> None:
-    advice = 'Nothing was extracted. If you trust the file, load it with torch.load and save it with torch.save.'
-    for member in members:
-        is_stored = member.compress_type == zipfile.ZIP_STORED and member.compress_size == member.file_size
-        if not (is_stored or member.compress_type == zipfile.ZIP_DEFLATED) or member.flag_bits & _IS_ENCRYPTED:
-            raise CheckpointError(
-                f'{path}: the zip entry {member.filename!r:.60} is encrypted or uses an unsupported compression '
-                'method. Nothing was extracted. Use the original file, or zip it with the default Deflate method.'
-            )
-    unpacked, limit = sum(member.file_size for member in members), max(_ALWAYS_UNPACKED, _MAX_COMPRESSION_RATIO * size)
-    if unpacked > limit:
-        raise CheckpointError(
-            f'{path} is too large to unpack: {unpacked} bytes exceeds the limit of {limit} bytes. {advice}'
-        )
-
-
-def _repacked(archive: zipfile.ZipFile, path: Path) -> BinaryIO:
-    """Repack a zip archive in PyTorch's layout, dropping the directory entries and metadata added by zip tools."""
-    names = [name for name in archive.namelist() if not name.endswith('/') and not name.startswith('__MACOSX/')]
-    root = next((name.removesuffix('data.pkl') for name in names if name.rpartition('/')[2] == 'data.pkl'), None)
-    if root is None:
-        raise CheckpointError(f'{path} is a zip archive, not a checkpoint. Extract it and pass the .pth file inside.')
-    content = io.BytesIO()
-    with zipfile.ZipFile(content, 'w') as plain:
-        for name in (name for name in names if name.startswith(root)):
-            with (
-                archive.open(name) as source,
-                plain.open(f'archive/{name[len(root) :]}', 'w', force_zip64=True) as copy,
-            ):
-                shutil.copyfileobj(source, copy)
-    return content
-
-
-def _local_size(file: BinaryIO, member: zipfile.ZipInfo) -> int:
-    """Return the size of a zip entry in bytes, including its local header."""
-    file.seek(member.header_offset)
-    header = file.read(_LOCAL_HEADER.size)
-    if len(header) < _LOCAL_HEADER.size or not header.startswith(_ZIP_SIGNATURE):
-        raise zipfile.BadZipFile('a zip entry is missing its local header')
-    _, name_length, extra_length = _LOCAL_HEADER.unpack(header)
-    return _LOCAL_HEADER.size + int(name_length) + int(extra_length) + member.compress_size

@@ -8,8 +8,9 @@ from urllib.parse import urlparse
 from torch import Tensor, nn
 
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError, UserError
-from dlvr_plugin.weights.checkpoint import read_hashed_checkpoint, weights_in
+from dlvr_plugin.weights.checkpoint import read_hashed_checkpoint
 from dlvr_plugin.weights.downloads import cached_path, download_if_missing, explaining_bad_cache
+from dlvr_plugin.weights.state_dicts import weights_in
 
 # Full SHA-256 of torchvision and DISTS files. Other files are checked only against the eight digits in their names,
 # which can be forged with enough effort. No code from a file is executed in either case.

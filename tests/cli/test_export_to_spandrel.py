@@ -5,7 +5,8 @@ import torch
 from basicsr.archs import build_network
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
+from dlvr_plugin.weights.checkpoint import write_checkpoint
+from dlvr_plugin.weights.description import describe_network
 
 spandrel = pytest.importorskip('spandrel')
 

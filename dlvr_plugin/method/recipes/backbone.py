@@ -37,8 +37,9 @@ def load_backbone(source: str | Path = 'bundled') -> 'Backbone':
     """
     if source == 'bundled':
         return Backbone(torch.load(BUNDLED_BACKBONE, map_location='cpu', weights_only=True))
-    from dlvr_plugin.weights.checkpoint import key_to_restore_with, read_checkpoint, weights_in  # slow to import
+    from dlvr_plugin.weights.checkpoint import read_checkpoint  # slow to import
     from dlvr_plugin.weights.downloads import fetch_verified
+    from dlvr_plugin.weights.state_dicts import key_to_restore_with, weights_in
 
     path = fetch_verified(RESNET18_URL, RESNET18_SHA256) if source == 'resnet18' else Path(source).expanduser()
     advice = "backbone must be 'bundled', 'resnet18', or the path of a ResNet-18 from timm or torchvision."

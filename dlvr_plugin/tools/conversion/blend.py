@@ -4,18 +4,12 @@ from pathlib import Path
 
 import torch
 
-from dlvr_plugin.weights.checkpoint import (
-    DESCRIPTION,
-    check_weights,
-    checkpoint_bytes,
-    description_in,
-    key_to_restore_with,
-    read_checkpoint,
-    weights_in,
-)
+from dlvr_plugin.weights.checkpoint import checkpoint_bytes, read_checkpoint
+from dlvr_plugin.weights.description import DESCRIPTION, description_in
 from dlvr_plugin.weights.foreign_names import with_basicsr_names
 from dlvr_plugin.weights.mmagic_format import is_whole_model
 from dlvr_plugin.weights.onnx_files import reject_onnx
+from dlvr_plugin.weights.state_dicts import check_weights, key_to_restore_with, weights_in
 
 
 def blend(first_path: Path, second_path: Path, share: float) -> bytes:

@@ -11,10 +11,8 @@ from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.inference.loading import LoadedGenerator, check_kind, generator_in
 from dlvr_plugin.tools.engine.onnx_network import OnnxNetwork
 from dlvr_plugin.tools.engine.option_files import find_network, load_named_classes
-from dlvr_plugin.weights.checkpoint import (
-    description_in,
-    read_checkpoint,
-)
+from dlvr_plugin.weights.checkpoint import read_checkpoint
+from dlvr_plugin.weights.description import description_in
 from dlvr_plugin.weights.onnx_files import is_onnx
 
 

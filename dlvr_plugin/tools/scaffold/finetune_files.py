@@ -22,9 +22,11 @@ from dlvr_plugin.tools.scaffold.option_files import (
     fill_in_learned_loss,
     values_of_clips,
 )
-from dlvr_plugin.weights.checkpoint import key_to_restore_with, read_checkpoint, with_free_center
+from dlvr_plugin.weights.checkpoint import read_checkpoint
+from dlvr_plugin.weights.description import with_free_center
 from dlvr_plugin.weights.foreign_names import with_basicsr_names
 from dlvr_plugin.weights.model_zoo import portable_path
+from dlvr_plugin.weights.state_dicts import key_to_restore_with
 
 FILES = ('1_discriminative_space.yml', '2_test.yml')
 _DEBLURRING_RECIPE = '\n    recipe: backbone  # rated more natural on blur (docs/results.md)\n    excess_weight: 20'
