@@ -189,7 +189,7 @@ MODULES = {  # old module -> new module, or several space-separated modules if i
     'losses.feature_matching': 'method.paper.feature_matching',
     'losses.grid_penalty': 'method.recipes.grid_penalty',
     'losses.joint_step': 'method.paper.joint_step',
-    'losses.learned_perceptual_loss': 'method.learned_perceptual_loss',
+    'losses.learned_perceptual_loss': 'method.learned_perceptual_loss method._runtime.scalar_loss',
     'losses.random_shift': 'method.recipes.random_shift',
     'losses.self_training_t': 'method._runtime.self_training_t',
     'losses.sequence_loss': 'method.paper.sequence_loss',
@@ -369,6 +369,7 @@ NAMES = {  # old name -> new name, for objects that were renamed or moved out of
     'losses.huber_loss.huber': 'method.paper.huber.huber',
     'method.learned_perceptual_loss.MATCHING_SCALE': 'method.recipes.builtin.MATCHING_SCALE',
     'method.learned_perceptual_loss.RANDOM_T_CHANNELS': 'method.recipes.builtin.RANDOM_T_CHANNELS',
+    'method.learned_perceptual_loss.ScalarLoss': 'method._runtime.scalar_loss.ScalarLoss',
     'metrics.catalogue.Metric': 'metrics.MetricSpec',
     'metrics.lpips_distance.LPIPS_NETS': 'weights.lpips_network.LPIPS_NETS',
     'inference.bundled_models.DESCRIPTIONS': '_compat.model_descriptions.DESCRIPTIONS',
@@ -401,6 +402,11 @@ NAMES = {  # old name -> new name, for objects that were renamed or moved out of
     'weights.training_state.learned_losses_of': 'weights.held_losses.learned_losses_of',
 }
 
+_SILENT = {  # old paths that the user cannot replace
+    'host',  # documented as stable, and used by the import hook of 0.4
+    'method.learned_perceptual_loss.ScalarLoss',  # in the files that 0.4 saved
+}
+
 _PACKAGE = f'{__name__.partition(".")[0]}.'
 _BY_MODULE: dict[str, dict[str, str]] = defaultdict(dict)  # NAMES, grouped by the old module
 for _old, _new in NAMES.items():
@@ -431,6 +437,8 @@ def _find_in(module: str) -> Callable[[str], Any]:
 
 
 def _warn(old: str, new: str) -> None:
+    if old in _SILENT:
+        return
     places = ' and '.join(_PACKAGE + each for each in new.split())
     # Not DeprecationWarning, which Python hides unless __main__ triggers it.
     warnings.warn(f'{_PACKAGE}{old} has moved. Use {places} instead.', FutureWarning, stacklevel=3)
@@ -463,8 +471,7 @@ class _MovedModule(Loader):
 
     def exec_module(self, module: ModuleType) -> None:
         old = module.__name__.removeprefix(_PACKAGE)
-        if old != 'host':  # documented as stable, and used by the import hook of 0.4
-            _warn(old, self._successors)
+        _warn(old, self._successors)
         for new in reversed(self._successors.split()):
             successor = vars(importlib.import_module(_PACKAGE + new))
             vars(module).update({name: value for name, value in successor.items() if not name.startswith('__')})

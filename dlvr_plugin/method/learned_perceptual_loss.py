@@ -14,12 +14,12 @@ from dlvr_plugin.core.declarations import CHANNELS, NOT_EMPTY, NOT_NEGATIVE, POS
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.versions import autocast_disabled, uncompiled
 from dlvr_plugin.method._runtime.call_record import note_call
+from dlvr_plugin.method._runtime.earlier_releases import complete_pickled_state, report_changed_default
 from dlvr_plugin.method._runtime.hidden_state import SelfTrainingLoss
 from dlvr_plugin.method._runtime.input_monitor import InputMonitor, records_keywords
 from dlvr_plugin.method._runtime.loss_weight import LossWeight
 from dlvr_plugin.method._runtime.recomputation import compute_once
 from dlvr_plugin.method._runtime.saved_recipe import name_tensor
-from dlvr_plugin.method._runtime.scalar_loss import ScalarLoss as ScalarLoss  # files that 0.4 saved refer to it here
 from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
 from dlvr_plugin.method._runtime.self_training_t import SelfTrainingT
 from dlvr_plugin.method._tensors.inputs import MIN_SIZE, Clips, accepted_channels, as_clips, check_inputs
@@ -98,10 +98,8 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
     loss_weight = LossWeight()
     trainer_applies_weight: ClassVar[bool | None] = None
     scale: float  # the factor that the loss applies
-    _custom_recipe: Recipe | None = None  # built-in recipes are looked up by name, so pickles do not contain them
-    _backbone = 'bundled'  # for pickles of earlier releases
-    excess_weight, alias_weight = 0.0, 4.0  # likewise
-    _given: tuple[str, ...] = ()  # likewise
+    _custom_recipe: Recipe | None  # built-in recipes are looked up by name, so pickles do not contain them
+    _given: tuple[str, ...] = ()  # the names of the arguments that the caller has passed
 
     @records_keywords
     def __init__(
@@ -219,16 +217,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         super().__setattr__(name, value)
 
     def __setstate__(self, state: dict[str, Any]) -> None:
-        """Unpickle the module, with defaults for the attributes that earlier releases did not have."""
-        added = {'num_channels': 3, 'time_dim': 1, 'reduction': 'mean'}
-        if 'start' not in state:
-            width = state['learner'].net_t.extractor[0].conv.out_channels
-            added['start'] = 'random' if width == builtin.RANDOM_T_CHANNELS[0] else 'bundled'
-        recipe = {'recipe': 'pointwise', 'fidelity_weight': 1.0}
-        super().__setstate__({**added, **recipe, '_monitor': InputMonitor(), **state})
-        if '_arguments' not in state:
-            named = None if state.get('_is_recipe_open') or state.get('_is_backbone_open') else self.recipe
-            self._arguments = RecipeArguments(named, self._backbone, num_channels=self.num_channels)
+        super().__setstate__(complete_pickled_state(state))
         self._set_learner(self.learner)
 
     @property
@@ -275,7 +264,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         clips = as_clips(output, target, weight, time_dim=self.time_dim, value_range=self.value_range)
         self._monitor.check_values(clips, weight, self.value_range, self.time_dim)
         self._report_ignored_backbone()
-        self._report_changed_default()
+        report_changed_default(self._monitor, self._arguments, self.recipe, self._given)
         self._report_ignored_relation(output, target, clips.target.shape[1])
         if not self.training and clips.output.requires_grad and self.start == 'random' and self.learner.is_untrained:
             self._monitor.warn(
@@ -287,15 +276,6 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
 
     def _report_ignored(self, name: str, value: Any, advice: str) -> None:
         self._monitor.warn(name, f'ignores {name}={value!r} in the {self.recipe} recipe. Remove it, or {advice}.')
-
-    def _report_changed_default(self) -> None:
-        is_default = self._arguments.recipe is None and self.recipe == builtin.ANTIALIASED.name
-        if is_default and (names := [name for name in ('fidelity_weight', 'excess_weight') if name in self._given]):
-            self._monitor.log(
-                'default',
-                f'applies {" and ".join(names)} to the antialiased recipe. For the results of version 0.6, set '
-                "recipe='backbone'. To hide this message, set recipe='antialiased'.",
-            )
 
     def _report_ignored_backbone(self) -> None:
         if 'backbone' in self._given and not self._recipe.has_backbone:

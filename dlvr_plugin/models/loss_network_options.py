@@ -85,11 +85,8 @@ class LossNetworkOptions:
             InvalidTypeError: If a value has the wrong type.
         """
         train = opt['train']
-        for section, key in (('the options', 'network_t'), ('train', 'optim_t')):
-            if not (opt if section == 'the options' else train).get(key):  # missing, or ~
-                raise InvalidValueError(
-                    f'{key} is missing from {section}, but the loss network T requires it. See docs/options.md.'
-                )
+        _require(opt, 'network_t', where='the options')
+        _require(train, 'optim_t', where='train')
         values = cls.read_section(dict(train.get(cls.section) or {}), opt)
         return cls(**values, init_t_iters=train.get('init_t_iters', 0))
 
@@ -113,6 +110,13 @@ class LossNetworkOptions:
         for name in given:
             if name not in known:
                 raise InvalidValueError(f'train.{cls.section}.{name}: unknown option.{nearest(name, known)}')
+
+
+def _require(section: Mapping[str, Any], key: str, *, where: str) -> None:
+    if not section.get(key):  # missing, or ~
+        raise InvalidValueError(
+            f'{key} is missing from {where}, but the loss network T requires it. See docs/options.md.'
+        )
 
 
 def check_norm(norm: str | None, *, on_gpu: bool, where: str = 'network_t') -> None:

@@ -229,9 +229,11 @@ class LossNetT(LossNetwork):
         return self
 
     def _features(self, clips: Sequence[Tensor], mask: Tensor | None = None) -> tuple[Tensor, ...]:
-        features: list[Tensor] = []
+        features, inputs = [], clips
         for block in self.extractor:
-            features.append(block(*features[-1:] or clips, mask=mask))
+            feature = block(*inputs, mask=mask)  # the first block joins the clips in time
+            features.append(feature)
+            inputs = [feature]
         return tuple(features)
 
     def _check(self, clip: Tensor) -> None:
