@@ -1,14 +1,36 @@
 """BasicSR plugin for video restoration with loss functions that are learned in a discriminative space.
 
-Importing this package loads neither PyTorch nor BasicSR. The plugin's architectures, datasets, losses, metrics and
-models are registered when BasicSR is imported, or at once if it already is. The package has five parts:
+The classes that option files name are registered from these folders:
 
-- The method, in plain PyTorch: ``method``.
-- The registered classes: ``archs``, ``data``, ``losses``, ``metrics`` and ``models``. The paper's training step is in
-  ``models.loss_network_model``.
-- The BasicSR integration: ``basicsr_integration``, with ``options``, ``training`` and ``evaluation``.
-- Shared I/O and operators: ``clips``, ``core``, ``inference``, ``ops``, ``video`` and ``weights``.
-- The tools, which the plugin does not need: ``tools`` and ``cli``.
+- ``archs``: the loss network ``LossNetT`` (``loss_net_t_arch.py``), and generators that BasicSR lacks.
+- ``losses``: the paper's three losses (``content_matching_loss.py``, ``relation_matching_loss.py`` and
+  ``huber_loss.py``), and other losses to mix into any model.
+- ``models``: ``DiscriminativeSpaceModel`` (``discriminative_space_model.py``), which trains a generator and T.
+- ``data`` and ``metrics``: datasets and metrics.
+
+They are built on:
+
+- ``method``: the mathematics, in plain PyTorch. ``method/reference.py`` has the paper's whole method in one file.
+
+These folders run a training or a test:
+
+- ``basicsr_integration``: the registration, the optional import hook, and the patches for BasicSR and its scripts.
+- ``run_checks``: the checks of a run, which cause the warnings at its start. ``stages.py`` lists them in order.
+- ``options``: the reader and the schema of option files.
+- ``training``: the safeguards of a training run, mixed precision and resuming.
+- ``evaluation`` and ``inference``: the validation and test loop.
+- ``pipelines``: the runs of ``dlvr train`` and ``dlvr test``, which ``train.py`` and ``test.py`` start.
+- ``clips``, ``video``, ``weights``, ``ops`` and ``core``: frames, video files, checkpoints, operators and utilities.
+
+BasicSR's scripts do not import these:
+
+- ``cli``: the ``dlvr`` command.
+- ``tools``: its conveniences, such as restoring videos, sweeps and reports.
+
+``_compat`` keeps the import paths of earlier releases working.
+
+Importing this package loads neither PyTorch nor BasicSR. The classes are registered when BasicSR is imported, or at
+once if it already is.
 """
 
 import importlib

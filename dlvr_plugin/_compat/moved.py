@@ -190,6 +190,7 @@ MODULES = {  # old module -> new module, or several space-separated modules if i
     'losses.grid_penalty': 'method.recipes.grid_penalty',
     'losses.joint_step': 'method.paper.joint_step',
     'losses.learned_perceptual_loss': 'method.learned_perceptual_loss method._runtime.scalar_loss',
+    'losses.matching_losses': 'losses.content_matching_loss losses.relation_matching_loss',
     'losses.random_shift': 'method.recipes.random_shift',
     'losses.self_training_t': 'method._runtime.self_training_t',
     'losses.sequence_loss': 'method.paper.sequence_loss',
@@ -328,7 +329,9 @@ NAMES = {  # old name -> new name, for objects that were renamed or moved out of
     'archs.loss_net_arch.load_loss_net': 'weights.checkpoint.load_weights',
     'basicsr_integration.patches.devices.init_dist_pytorch': 'basicsr_integration.patches.launchers.init_dist_pytorch',
     'basicsr_integration.scripts.command_line.check_training_file': 'run_checks.script_arguments.check_training_file',
-    'basicsr_integration.scripts.command_line.warn_of_wrong_arguments': 'run_checks.script_arguments.warn_of_wrong_arguments',
+    'basicsr_integration.scripts.command_line.warn_of_wrong_arguments': (
+        'run_checks.script_arguments.warn_of_wrong_arguments'
+    ),
     'checks.check_layers': 'method.paper.feature_matching.check_layers',
     **{
         f'{module}.plugin_options.{name}': f'_compat.option_search.{name}'

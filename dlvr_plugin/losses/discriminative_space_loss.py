@@ -1,13 +1,21 @@
 """A perceptual loss that uses a pretrained, frozen loss network and works with any BasicSR model."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import fields, replace
 from typing import Annotated, Any
 
 from torch import Tensor, nn
 
 from dlvr_plugin.core.basicsr_api import get_logger
-from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built, FieldsOf, annotations_of, check_arguments
+from dlvr_plugin.core.declarations import (
+    NOT_EMPTY,
+    NOT_NEGATIVE,
+    POSITIVE,
+    Built,
+    FieldsOf,
+    annotations_of,
+    check_arguments,
+)
 from dlvr_plugin.core.errors import CheckpointError, InvalidTypeError, InvalidValueError
 from dlvr_plugin.losses.narrow_outputs import report_narrow_output
 from dlvr_plugin.losses.target_windows import around_center, is_window_of
@@ -28,6 +36,8 @@ _DEFAULTS_ADVICE = (
     'or a grid. The measured settings are random_shift: 16, HuberLoss with loss_weight: 50, and 2000 iterations at a '
     'learning rate of 1e-5 (docs/mix.md).'
 )
+
+Layers = Annotated[Sequence[Annotated[int, POSITIVE]], NOT_EMPTY]
 
 
 class FrozenMatchingLoss(nn.Module):

@@ -1,4 +1,4 @@
-"""The Huber loss as a BasicSR pixel loss."""
+"""The Huber loss as a BasicSR pixel loss. ``method.paper.huber`` implements its equation."""
 
 from typing import Any
 

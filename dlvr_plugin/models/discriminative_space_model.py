@@ -1,4 +1,7 @@
-"""The model that trains a generator in the discriminative space, and its options."""
+"""The model that trains a generator in the discriminative space, and its options.
+
+This file selects the losses of G and T. ``loss_network_model`` has the training step that updates both networks.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, fields, replace

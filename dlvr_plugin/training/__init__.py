@@ -1,1 +1,1 @@
-"""The training loop, data loading, mixed precision, divergence handling and resuming."""
+"""The safeguards of a training run, data loading, mixed precision, divergence handling and resuming."""

@@ -1,67 +1,17 @@
-"""The two terms of ``DiscriminativeSpaceLoss`` as separate losses."""
+"""The paper's relation loss as a BasicSR loss. ``method.paper.feature_matching`` implements its equation."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Annotated, Any
 
 from torch import Tensor
 
-from dlvr_plugin.core.declarations import NOT_EMPTY, NOT_NEGATIVE, POSITIVE, Built, check_arguments
+from dlvr_plugin.core.declarations import NOT_NEGATIVE, POSITIVE, Built, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.losses.discriminative_space_loss import FrozenMatchingLoss
+from dlvr_plugin.losses.discriminative_space_loss import FrozenMatchingLoss, Layers
 from dlvr_plugin.method._runtime.call_record import note_call
 from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
 from dlvr_plugin.method.paper.feature_matching import RelationDistance
 from dlvr_plugin.method.paper.huber import Delta, Weight
-
-_Layers = Annotated[Sequence[Annotated[int, POSITIVE]], NOT_EMPTY]
-
-
-class ContentMatchingLoss(FrozenMatchingLoss):
-    """The paper's content loss with a frozen loss network T, for use as ``perceptual_opt`` or ``pixel_opt``.
-
-    Args:
-        loss_weight: Weight of the loss.
-        path: Path to a checkpoint of T (``net_t_*.pth``), or None for the bundled T.
-        param_key: Key of the weights in the checkpoint, or None if the file is a plain state dict.
-        random_shift: Number of rows and columns to crop from T's input at a random offset; 16 reduces grid artifacts.
-        network_t: Constructor arguments of T, or None for the architecture that the checkpoint records.
-        layers: Layers of T to average over, numbered from 1, or None for the first four.
-        delta: Threshold of the Huber distance.
-        radius: Number of frames to skip at each end of a restored clip, as the relation loss does; 0 uses all frames.
-
-    Raises:
-        InvalidValueError: If an argument is out of range.
-        CheckpointError: If the file does not contain matching weights for T.
-
-    Source: Equation 2 of the paper, averaged as in equation 6.
-    """
-
-    accepts_windows = True
-
-    def __init__(
-        self,
-        *,
-        loss_weight: Weight = 1.0,
-        path: str | None = None,
-        param_key: str | None = 'params',
-        random_shift: Annotated[int, NOT_NEGATIVE] = 0,
-        network_t: Annotated[Mapping[str, Any], Built('network')] | None = None,
-        layers: _Layers | None = None,
-        delta: Delta = 0.01,
-        radius: Annotated[int, NOT_NEGATIVE] = 1,
-    ) -> None:
-        matching = {'layers': layers, 'delta': delta, 'radius': radius}
-        super().__init__(loss_weight, path, param_key, random_shift, network_t, matching)
-
-    def forward(self, output: Tensor, gt: Tensor) -> Tensor:
-        """Compute the weighted loss. The arguments are the same as for ``DiscriminativeSpaceLoss``.
-
-        Returns:
-            A scalar tensor, which also unpacks as BasicSR's pair of a perceptual loss and a style loss.
-        """
-        note_call(self)
-        content, _ = self._match(output, gt, with_relation=False)
-        return as_scalar_loss(self.loss_weight * content)
 
 
 class RelationMatchingLoss(FrozenMatchingLoss):
@@ -95,7 +45,7 @@ class RelationMatchingLoss(FrozenMatchingLoss):
         param_key: str | None = 'params',
         random_shift: Annotated[int, NOT_NEGATIVE] = 0,
         network_t: Annotated[Mapping[str, Any], Built('network')] | None = None,
-        layers: _Layers | None = None,
+        layers: Layers | None = None,
         delta: Delta = 0.01,
         radius: Annotated[int, POSITIVE] = 1,
         relation_distance: RelationDistance = 'elementwise',
