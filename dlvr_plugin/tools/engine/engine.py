@@ -28,7 +28,8 @@ from dlvr_plugin.core.system import name_device
 from dlvr_plugin.inference.feature_cache import WindowCache
 from dlvr_plugin.inference.loading import LoadedGenerator
 from dlvr_plugin.inference.padding import crop_result, pad_frames
-from dlvr_plugin.inference.strategies import OverlappingChunks, Padding, ScenePart, SceneRestorer
+from dlvr_plugin.inference.strategies import OverlappingChunks, ScenePart, SceneRestorer
+from dlvr_plugin.ops.frame_windows import Padding
 from dlvr_plugin.ops.nested_tensors import for_each_tensor
 from dlvr_plugin.ops.steady import steady_step
 from dlvr_plugin.tools.engine import openvino_backend, winograd
