@@ -9,7 +9,7 @@ from tests.import_layers import wrong_imports
 
 PACKAGE = Path(__file__).resolve().parents[1] / 'dlvr_plugin'
 METHOD_LAYERS = [
-    {'_tensors'},
+    {'_tensors', 'reference'},
     {'paper'},
     {'recipes'},
     {'plain_loss', '_runtime'},

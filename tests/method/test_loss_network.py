@@ -3,56 +3,21 @@ import torch
 from torch import nn
 
 from dlvr_plugin.archs import LossNetT
+from dlvr_plugin.method import reference
 from dlvr_plugin.method.paper.loss_network import fake_windows, windows
-
-# Table 1 of the paper: spatial kernel size and number of filters.
-TABLE = ((7, 64), (3, 128), (3, 256), (3, 512))
-
-
-class PlainT(nn.Module):
-    """A reference implementation of Table 1 with standard 3D layers, using the weights of a LossNetT."""
-
-    def __init__(self, net: LossNetT) -> None:
-        super().__init__()
-        blocks, num_in_ch = [], 3
-        for index, (kernel, filters) in enumerate(TABLE):
-            activation = [nn.LeakyReLU(0.1)] if index else []
-            padding = (0, kernel // 2, kernel // 2)
-            conv = nn.Conv3d(num_in_ch, filters, (1, kernel, kernel), (1, 2, 2), padding, bias=False)
-            blocks.append(nn.Sequential(*activation, conv, nn.BatchNorm3d(filters)))
-            conv.weight.data.copy_(net.state_dict()[f'extractor.{index}.conv.weight'])
-            num_in_ch = filters
-        self.blocks = nn.ModuleList(blocks)
-        self.classifier = nn.Sequential(
-            nn.LeakyReLU(0.1),
-            nn.Conv3d(512, 256, (3, 3, 3), (1, 2, 2), (1, 1, 1)),
-            nn.LeakyReLU(0.1),
-            nn.Conv3d(256, 1, (1, 1, 1), (1, 1, 1)),
-        )
-        self.classifier.load_state_dict(net.classifier.state_dict())
-
-    def forward(self, clip):
-        """Map a clip (B, T, C, H, W) to features (B, C, T, h, w) and logits."""
-        features, x = [], clip.transpose(1, 2)
-        for block in self.blocks:
-            x = block(x)
-            features.append(x)
-        return features, self.classifier(x)
-
-    def norms(self):
-        return [block[-1] for block in self.blocks]
 
 
 @pytest.mark.parametrize('num_frame', [1, 3, 5])
 @pytest.mark.parametrize('training', [True, False])
 def test_loss_network_matches_conv3d_reference(num_frame, training):
     net = LossNetT()
-    plain = PlainT(net)
+    plain = reference.LossNetwork()
+    plain.load_state_dict(net.state_dict())
     for module in (net, plain):  # give both networks the same non-initial running statistics
         module.train()
     warm_up = torch.rand(2, num_frame, 3, 64, 64)
     net.extract(warm_up)
-    plain(warm_up)
+    plain.extract(warm_up)
     net.train(training)
     plain.train(training)
 
@@ -60,7 +25,8 @@ def test_loss_network_matches_conv3d_reference(num_frame, training):
     ours, theirs = clip.clone().requires_grad_(), clip.clone().requires_grad_()
     features = net.extract(clip=ours)
     logits = net.classify(features[-1])
-    plain_features, plain_logits = plain(theirs)
+    plain_features = plain.extract(theirs)
+    plain_logits = plain.classifier(plain_features[-1])
     assert len(features) == 4
     for feature, plain_feature in zip(features, plain_features, strict=True):
         torch.testing.assert_close(feature, plain_feature.transpose(1, 2), atol=1e-5, rtol=1e-5)
@@ -69,11 +35,11 @@ def test_loss_network_matches_conv3d_reference(num_frame, training):
     (logits.square().mean() + sum(f.square().mean() for f in features)).backward()
     (plain_logits.square().mean() + sum(f.square().mean() for f in plain_features)).backward()
     torch.testing.assert_close(ours.grad, theirs.grad, atol=1e-5, rtol=1e-4)
-    for block, plain_block in zip(net.extractor, plain.blocks, strict=True):
-        torch.testing.assert_close(block.conv.weight.grad, plain_block[-2].weight.grad, atol=1e-5, rtol=1e-4)
-        torch.testing.assert_close(block.norm.weight.grad, plain_block[-1].weight.grad, atol=1e-5, rtol=1e-4)
-        torch.testing.assert_close(block.norm.running_mean, plain_block[-1].running_mean, atol=1e-5, rtol=1e-5)
-        torch.testing.assert_close(block.norm.running_var, plain_block[-1].running_var, atol=1e-5, rtol=1e-5)
+    for block, plain_block in zip(net.extractor, plain.extractor, strict=True):
+        torch.testing.assert_close(block.conv.weight.grad, plain_block.conv.weight.grad, atol=1e-5, rtol=1e-4)
+        torch.testing.assert_close(block.norm.weight.grad, plain_block.norm.weight.grad, atol=1e-5, rtol=1e-4)
+        torch.testing.assert_close(block.norm.running_mean, plain_block.norm.running_mean, atol=1e-5, rtol=1e-5)
+        torch.testing.assert_close(block.norm.running_var, plain_block.norm.running_var, atol=1e-5, rtol=1e-5)
     for ours_p, theirs_p in zip(net.classifier.parameters(), plain.classifier.parameters(), strict=True):
         torch.testing.assert_close(ours_p.grad, theirs_p.grad, atol=1e-5, rtol=1e-4)
 

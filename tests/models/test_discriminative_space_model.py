@@ -2,9 +2,9 @@ from copy import deepcopy
 
 import pytest
 import torch
-import torch.nn.functional as F
 from basicsr.models import build_model
 
+from dlvr_plugin.method import reference
 from dlvr_plugin.models.host_models import find_generator_type, find_host_model
 from tests.helpers import as_adversarial
 from tests.models.conftest import model_options, sample
@@ -17,74 +17,40 @@ def state_of(net):
     return {name: value.clone() for name, value in net.state_dict().items()}
 
 
-def huber(a, b):
-    return F.huber_loss(a, b, delta=0.01)
+class JointStatistics(reference.LossNetwork):
+    """The other reading of T's batch norm, with one set of statistics for the real and the fake sequences."""
+
+    def forward(self, restored, gt):
+        num_gt = gt.shape[1]
+        features = self.extract(torch.cat((gt, restored.unsqueeze(1)), dim=1))
+        fake = [num_gt if index == num_gt // 2 else index for index in range(num_gt)]
+        return [each[:, :, :num_gt] for each in features], [each[:, :, fake] for each in features]
 
 
-def plain_losses(gen_features, gt_features, radius):
-    """Compute equation 6 for one restored frame from the per-layer features of the frame and its window."""
-    content = relation = 0.0
-    for x, window in zip(gen_features, gt_features, strict=True):
-        y = window[radius].detach()
-        content = content + huber(x, y) / 4
-        for n in (*range(-radius, 0), *range(1, radius + 1)):
-            z = window[radius + n].detach()
-            phi_gen = F.huber_loss(x, z, reduction='none', delta=0.01)
-            phi_gt = F.huber_loss(y, z, reduction='none', delta=0.01)
-            relation = relation + huber(phi_gen, phi_gt) / (2 * radius * 4)
-    return content, relation
-
-
-class TwoPasses:
-    """A reference implementation with separate passes of T for the generator update and for T's own update."""
-
-    def __init__(self, model):
-        self.g, self.t = deepcopy(model.net_g), deepcopy(model.net_t)
-        self.optimizer_g = torch.optim.Adam(self.g.parameters(), lr=1e-3)
-        self.optimizer_t = torch.optim.Adam(self.t.parameters(), lr=2e-4)
-        self.options = model.options
-
-    def frames_and_sequences(self, gt, restored, num_gt):
-        """Return the per-frame features of the real sequence and of the fake sequence."""
-        middle = num_gt // 2
-        fake = torch.stack([restored if i == middle else gt[:, i] for i in range(num_gt)], dim=1)
-        if self.options.bn_statistics == 'per_sequence':
-            return self.t.extract(gt), self.t.extract(fake)
-        features = self.t.extract(torch.cat((gt, restored.unsqueeze(1)), dim=1))
-        order = [num_gt if i == middle else i for i in range(num_gt)]
-        return tuple(f[:, :num_gt] for f in features), tuple(f[:, order] for f in features)
-
-    def step(self, data):
-        gt, middle = data['gt'], data['gt'].shape[1] // 2
-        restored = self.g(data['lq'])
-        real, fake = self.frames_and_sequences(gt, restored, gt.shape[1])
-        content, relation = plain_losses([f[:, middle] for f in fake], [f.unbind(1) for f in real], middle)
-        self.optimizer_g.zero_grad()
-        (huber(restored, gt[:, middle]) + content + relation).backward()
-        self.optimizer_g.step()
-
-        real, fake = self.frames_and_sequences(gt, restored.detach(), gt.shape[1])
-        real_logits, fake_logits = self.t.classify(real[-1]), self.t.classify(fake[-1])
-        loss = F.binary_cross_entropy_with_logits(real_logits, torch.ones_like(real_logits))
-        loss = loss + F.binary_cross_entropy_with_logits(fake_logits, torch.zeros_like(fake_logits))
-        self.optimizer_t.zero_grad()  # also clears the gradients from G's loss
-        loss.backward()
-        self.optimizer_t.step()
-
-
-@pytest.mark.parametrize('bn_statistics', ['joint', 'per_sequence'])
-def test_joint_step_matches_two_separate_passes(bn_statistics):
-    model = build_model(model_options(bn_statistics=bn_statistics))
-    model.net_g.double(), model.net_t.double()
-    plain = TwoPasses(model)
-    for iteration in range(1, 6):
-        data = sample(dtype=torch.float64)
-        model.feed_data(data)
+@pytest.mark.parametrize(
+    ('bn_statistics', 'kind'), [('per_sequence', reference.LossNetwork), ('joint', JointStatistics)]
+)
+def test_five_steps_match_the_reference_implementation(bn_statistics, kind):
+    """The model computes the gradients of G and T in one pass of T, and the reference in two."""
+    opt = model_options(bn_statistics=bn_statistics) | {'network_t': {'type': 'LossNetT'}}
+    opt['train']['init_t_iters'] = 1
+    model = build_model(opt)
+    net_g, net_t = deepcopy(model.net_g.double()), kind().double()
+    net_t.load_state_dict(model.net_t.double().state_dict())
+    optimizer_g = torch.optim.Adam(net_g.parameters(), lr=1e-3)
+    optimizer_t = torch.optim.Adam(net_t.parameters(), lr=2e-4, fused=True)
+    for iteration in range(1, 7):
+        model.feed_data(data := sample(dtype=torch.float64))
         model.optimize_parameters(iteration)
-        plain.step(data)
-    for net, plain_net in ((model.net_g, plain.g), (model.net_t, plain.t)):
-        for name, value in net.named_parameters():
-            torch.testing.assert_close(value, dict(plain_net.named_parameters())[name], atol=1e-6, rtol=0)
+        log = model.get_current_log()
+        if iteration == 1:
+            loss_t = reference.update_t(net_t, optimizer_t, net_g(data['lq']), data['gt'])
+        else:
+            loss_g, loss_t = reference.alternating_step(net_g, net_t, optimizer_g, optimizer_t, data['lq'], data['gt'])
+            assert float(loss_g) == pytest.approx(sum(log[key] for key in G_KEYS), rel=1e-6)
+        assert float(loss_t) == pytest.approx(log['l_t_real'] + log['l_t_fake'], rel=1e-6)
+    for net, expected in ((model.net_g, net_g), (model.net_t, net_t)):
+        torch.testing.assert_close(dict(net.named_parameters()), dict(expected.named_parameters()), atol=1e-9, rtol=0)
 
 
 @pytest.mark.parametrize('fake', ['mixed', 'generated'])
@@ -116,7 +82,7 @@ def test_random_shift_affects_only_loss_network_input(host_model, fake):
     inside[top : top + 24, left : left + 24] = True
     assert generated.shape[-2:] == (24, 24)
     assert torch.equal(gradient.flatten(0, -3).abs().sum(0) > 0, inside)
-    assert model.log_dict['l_g_pix'] == pytest.approx(float(huber(model.output.detach(), model.gt)))
+    assert model.log_dict['l_g_pix'] == pytest.approx(float(reference.pixel_loss(model.output.detach(), model.gt)))
 
 
 def test_pretraining_updates_only_loss_network():
