@@ -5,6 +5,7 @@ import sys
 import warnings
 
 import pytest
+import torch
 
 import dlvr_plugin
 from dlvr_plugin._compat.moved import MODULES, NAMES, PACKAGES
@@ -68,6 +69,17 @@ def test_deprecated_module_warns_and_reexports_moved_names(old, monkeypatch):
     for new in MODULES[old].split():
         names = {name for name in vars(importlib.import_module(f'dlvr_plugin.{new}')) if not name.startswith('_')}
         assert names <= set(vars(module))
+
+
+@pytest.mark.filterwarnings('ignore::FutureWarning')
+def test_helpers_of_the_earlier_start_check_still_work():
+    from dlvr_plugin.evaluation.start.network_fit import explain_by_trial
+    from dlvr_plugin.evaluation.start.step_watch import has_stock_methods
+
+    opt, net = {'network_g': {'type': 'Own'}, 'datasets': {'val': {}}, 'scale': 1}, torch.nn.Conv2d(3, 3, 1)
+    assert explain_by_trial(opt, 'val', net, torch.rand(1, 3, 8, 8), torch.rand(1, 3, 8, 8)) is None
+    assert 'datasets.val' in explain_by_trial(opt, 'val', net, torch.rand(1, 5, 3, 8, 8), None)
+    assert not has_stock_methods(type('OwnModel', (), {'test': print})())
 
 
 def test_deprecated_module_does_not_shadow_function(monkeypatch):
