@@ -429,6 +429,8 @@ def _find_in(module: str) -> Callable[[str], Any]:
     """Return a module-level ``__getattr__`` that resolves the names that were moved out of a module."""
 
     def find(name: str) -> Any:
+        if name == '__all__' and _BY_MODULE[module]:  # a star import would otherwise miss the moved names
+            return [each for each in (*vars(sys.modules[_PACKAGE + module]), *_BY_MODULE[module]) if each[0] != '_']
         new = _BY_MODULE[module].get(name)
         if new is None:
             raise AttributeError(f'module {_PACKAGE + module!r} has no attribute {name!r}', name=name)
