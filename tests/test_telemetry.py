@@ -38,7 +38,7 @@ def test_disable_telemetry_preserves_existing_env_vars(monkeypatch):
 
 
 def test_vapoursynth_script_disables_telemetry_before_importing_onnxruntime():
-    script = (REPOSITORY / 'dlvr_plugin/inference/templates/restore.vpy').read_text()
+    script = (REPOSITORY / 'dlvr_plugin/tools/engine/templates/restore.vpy').read_text()
     assert script.index("setdefault('ORT_DISABLE_TELEMETRY', '1')") < script.index('import onnxruntime')
 
 

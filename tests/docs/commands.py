@@ -56,7 +56,7 @@ def accept(words: list[str]) -> str:
     if program == 'sbatch':
         return accept(['bash', *dropwhile(lambda word: word.startswith('--'), rest)])
     if program == 'torchrun':
-        return accept(['python', *rest[rest.index('-m') :]])
+        return accept(['python', *dropwhile(lambda word: word != '-m' and not word.endswith('.py'), rest)])
     if program == 'python' and rest[:1] == ['-m']:
         if rest[1] in (*_RUNS, *_BASICSR_SCRIPTS):
             parser = argparse.ArgumentParser()

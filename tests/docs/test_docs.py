@@ -145,7 +145,7 @@ def test_inline_code_refers_to_existing_files_flags_and_options(page):
             assert command != 'dlvr' or words[1].startswith('--'), f'{_name(page)}: {span} is not a command'
             for flag in re.findall(r'--[a-z][\w-]*', span):
                 assert flag in PARSERS[command].format_help(), f'{_name(page)}: {command} has no {flag}'
-        if match := re.fullmatch(r'(train|val|path|logger|datasets|network_[gt])((\.\w+)+)(:.*)?', span):
+        if match := re.fullmatch(r'(train|val|path|logger|datasets|network_[gt])(?!\.py)((\.\w+)+)(:.*)?', span):
             for key in match[2].split('.')[1:]:
                 assert f'"{key}"' in schema, f'{_name(page)}: {span} is not an option'
 
