@@ -10,7 +10,8 @@ The classes that option files name are registered from these folders:
 
 They are built on:
 
-- ``method``: the mathematics, in plain PyTorch. ``method/reference.py`` has the paper's whole method in one file.
+- ``method``: the mathematics, in plain PyTorch. To read the paper's whole method, open ``method/reference.py``. To
+  change it in a run, edit ``method/paper``, where ``feature_matching.py`` has the content and relation losses.
 
 These folders run a training or a test:
 

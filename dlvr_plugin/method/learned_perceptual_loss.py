@@ -99,6 +99,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
     trainer_applies_weight: ClassVar[bool | None] = None
     scale: float  # the factor that the loss applies
     _custom_recipe: Recipe | None  # built-in recipes are looked up by name, so pickles do not contain them
+    excess_weight, alias_weight = 0.0, 4.0  # the defaults
     _given: tuple[str, ...] = ()  # the names of the arguments that the caller has passed
 
     @records_keywords

@@ -1,5 +1,6 @@
 """The paper's whole method in plain PyTorch, for reading and for copying into another project.
 
+The plugin does not import this file. Its tests check that ``DiscriminativeSpaceModel`` trains the same parameters.
 Paper: Jo et al., "Learning the Loss Functions in a Discriminative Space for Video Restoration" (arXiv:2003.09124).
 
 A loss network T learns to tell real sequences from fake ones. A generator G learns to match T's features of the ground
@@ -19,8 +20,7 @@ truth, and never sees T's verdict. Start from a G that was trained with a pixel 
 Shapes: ``gt`` is a ground-truth window (B, 2N + 1, 3, H, W) with N = 1 in the paper, and ``restored`` is G's estimate
 (B, 3, H, W) of its center frame. Both are RGB in [0, 1]. H and W are at least 32. T always stays in training mode.
 
-The comments marked "Our reading" decide points that the paper leaves open, as the plugin's option files do. The plugin
-does not import this file. Its tests check that ``DiscriminativeSpaceModel`` trains the same parameters.
+The comments marked "Our reading" decide points that the paper leaves open, as the plugin's option files do.
 """
 
 from collections import OrderedDict

@@ -1,15 +1,16 @@
 """The entry point of the checks of a training or test run. It lists them in the order in which a run reaches them.
 
-1. Options, when the file has been read. ``check_options`` and ``find_warnings`` check each value (``option_values``,
-   ``loss_options``). BasicSR's scripts also call ``check_training_file`` and ``warn_of_wrong_arguments``
-   (``script_arguments``), and ``reject_misplaced_losses`` once the model exists (``built_losses``).
+1. Options, when the file has been read. The ``dlvr`` commands call ``check_options`` and ``find_warnings``
+   (``option_values``, ``loss_options``). Under BasicSR's scripts, the same problems are only warnings, and only for
+   files that use the plugin. ``check_training_file`` rejects a test file there (``script_arguments``).
 2. Data, when a dataset is built. The ``dlvr`` commands call ``build_checked_dataset`` (``dataset_layout``,
    ``sample_errors``), and BasicSR's scripts call ``build_explained_dataset`` (``script_datasets``).
 3. Weights, when the model has been built. ``check_start`` reports a checkpoint that fits only in part
-   (``loaded_tensors``).
+   (``loaded_tensors``). Just before that, BasicSR's scripts report options without effect, with
+   ``warn_of_wrong_arguments``, ``warn_of_drowned_losses`` and ``reject_misplaced_losses`` (``built_losses``).
 4. The first step. ``check_start`` then takes a trial step (``trial_step``) or watches the real one (``step_watch``,
    ``step_errors``), and tries the first validation frame (``validation_errors``, ``loop_fit``, ``network_fit``). Last,
-   it compares the starting model's output with the data (``starting_model``, ``starting_point``, ``pairs``,
+   it compares the starting model's output with the data (``first_mismatch``, ``starting_point``, ``pairs``,
    ``shifts``). During the first steps, ``LossUse`` reports unused losses (``loss_use``, ``loss_sections``,
    ``loss_advice``).
 
@@ -31,13 +32,14 @@ from dlvr_plugin.evaluation.validation import try_validation
 from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.run_checks.built_losses import reject_misplaced_losses
 from dlvr_plugin.run_checks.dataset_layout import build_checked_dataset
+from dlvr_plugin.run_checks.first_mismatch import Pairs, compare_with_data, find_option_mismatch
 from dlvr_plugin.run_checks.loaded_tensors import describe_partial_loads
+from dlvr_plugin.run_checks.loss_options import warn_of_drowned_losses
 from dlvr_plugin.run_checks.loss_use import LossUse
 from dlvr_plugin.run_checks.option_values import check_options, find_warnings
 from dlvr_plugin.run_checks.script_arguments import check_training_file, warn_of_wrong_arguments
 from dlvr_plugin.run_checks.script_datasets import build_explained_dataset
 from dlvr_plugin.run_checks.skipping import skipped_on_error
-from dlvr_plugin.run_checks.starting_model import Pairs, compare_with_data, find_option_mismatch
 from dlvr_plugin.run_checks.step_errors import report_broadcasts
 from dlvr_plugin.run_checks.step_watch import watch_first_steps
 from dlvr_plugin.run_checks.validation_errors import explaining_validation, find_misfit, validate_and_explain
@@ -46,10 +48,11 @@ __all__ = [  # noqa: RUF022  in the order of the stages
     'check_options',
     'find_warnings',
     'check_training_file',
-    'warn_of_wrong_arguments',
-    'reject_misplaced_losses',
     'build_checked_dataset',
     'build_explained_dataset',
+    'warn_of_wrong_arguments',
+    'warn_of_drowned_losses',
+    'reject_misplaced_losses',
     'check_start',
     'Pairs',
     'LossUse',

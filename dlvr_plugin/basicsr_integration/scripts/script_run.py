@@ -55,7 +55,7 @@ from dlvr_plugin.options.arguments import check_launcher
 from dlvr_plugin.options.capabilities import Capabilities, capabilities_of, decide_capabilities
 from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
 from dlvr_plugin.options.output_paths import resolve_output_paths
-from dlvr_plugin.run_checks.built_losses import explaining_loss_options, warn_of_drowned_losses
+from dlvr_plugin.run_checks.built_losses import explaining_loss_options
 from dlvr_plugin.run_checks.loss_sections import find_loss_sections
 from dlvr_plugin.run_checks.stages import (
     Pairs,
@@ -63,6 +63,7 @@ from dlvr_plugin.run_checks.stages import (
     check_start,
     check_training_file,
     reject_misplaced_losses,
+    warn_of_drowned_losses,
     warn_of_wrong_arguments,
 )
 from dlvr_plugin.training.determinism import chosen_algorithms

@@ -14,8 +14,6 @@ _ADDED_ATTRIBUTES = {
     'reduction': 'mean',
     'recipe': 'pointwise',
     'fidelity_weight': 1.0,
-    'excess_weight': 0.0,
-    'alias_weight': 4.0,
     '_backbone': 'bundled',
     '_custom_recipe': None,
     '_given': (),

@@ -1,4 +1,7 @@
-"""Finds the first mismatch between the starting model of a run, its options and its data."""
+"""Finds the first mismatch between the starting model of a run, its options and its data.
+
+This module decides what may be compared, and ``starting_point`` runs the comparison with the data.
+"""
 
 from collections.abc import Mapping
 from typing import Any, Literal
