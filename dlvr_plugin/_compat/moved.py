@@ -407,7 +407,15 @@ NAMES = {  # old name -> new name, for objects that were renamed or moved out of
 
 _SILENT = {  # old paths that the user cannot replace
     'host',  # documented as stable, and used by the import hook of 0.4
+    'losses.matching_losses',  # in the pickled losses of 0.10
     'method.learned_perceptual_loss.ScalarLoss',  # in the files that 0.4 saved
+}
+# Modules whose star import provided their moved names in the last release. For the others, it would be a new warning.
+_WITH_STAR_IMPORT = {
+    'basicsr_integration.scripts.command_line',
+    'inference.loading',
+    'inference.strategies',
+    'weights.checkpoint',
 }
 
 _PACKAGE = f'{__name__.partition(".")[0]}.'
@@ -429,7 +437,7 @@ def _find_in(module: str) -> Callable[[str], Any]:
     """Return a module-level ``__getattr__`` that resolves the names that were moved out of a module."""
 
     def find(name: str) -> Any:
-        if name == '__all__' and _BY_MODULE[module]:  # a star import would otherwise miss the moved names
+        if name == '__all__' and module in _WITH_STAR_IMPORT:
             return [each for each in (*vars(sys.modules[_PACKAGE + module]), *_BY_MODULE[module]) if each[0] != '_']
         new = _BY_MODULE[module].get(name)
         if new is None:
@@ -479,7 +487,9 @@ class _MovedModule(Loader):
         _warn(old, self._successors)
         for new in reversed(self._successors.split()):
             successor = vars(importlib.import_module(_PACKAGE + new))
-            vars(module).update({name: value for name, value in successor.items() if not name.startswith('__')})
+            # The old path of a submodule has its own entry, which may provide more names than the new submodule.
+            names = (name for name in successor if not name.startswith('__') and f'{old}.{name}' not in MODULES)
+            vars(module).update({name: successor[name] for name in names})
         module.__getattr__ = _find_in(old)  # type: ignore[method-assign]
         parent, _, name = module.__name__.rpartition('.')
         if callable(vars(sys.modules[parent]).get(name)):

@@ -1,6 +1,7 @@
 """Tests that the import paths of earlier versions still work."""
 
 import importlib
+import pickle
 import sys
 import warnings
 
@@ -8,7 +9,7 @@ import pytest
 import torch
 
 import dlvr_plugin
-from dlvr_plugin._compat.moved import MODULES, NAMES, PACKAGES
+from dlvr_plugin._compat.moved import _SILENT, MODULES, NAMES, PACKAGES
 from tests.helpers import REPOSITORY
 
 
@@ -61,25 +62,43 @@ def test_deprecated_names_are_not_reused():
 
 
 @pytest.mark.filterwarnings('ignore::FutureWarning')  # of a package that has also moved
-@pytest.mark.parametrize('old', [old for old in MODULES if old != 'host'])
+@pytest.mark.parametrize('old', [old for old in MODULES if old not in _SILENT])
 def test_deprecated_module_warns_and_reexports_moved_names(old, monkeypatch):
     monkeypatch.delitem(sys.modules, f'dlvr_plugin.{old}', raising=False)
     with pytest.warns(FutureWarning, match=f'dlvr_plugin.{old} '):
         module = importlib.import_module(f'dlvr_plugin.{old}')
     for new in MODULES[old].split():
         names = {name for name in vars(importlib.import_module(f'dlvr_plugin.{new}')) if not name.startswith('_')}
-        assert names <= set(vars(module))
+        assert all(name in vars(module) or f'{old}.{name}' in MODULES for name in names)
 
 
 @pytest.mark.filterwarnings('ignore::FutureWarning')
-def test_helpers_of_the_earlier_start_check_still_work():
-    from dlvr_plugin.evaluation.start.network_fit import explain_by_trial
-    from dlvr_plugin.evaluation.start.step_watch import has_stock_methods
+def test_helpers_of_the_earlier_start_check_still_work(monkeypatch):
+    importlib.import_module('dlvr_plugin.run_checks.stages')  # as in a run, the new submodules are already imported
+    for name in [each for each in sys.modules if each.startswith('dlvr_plugin.evaluation.start')]:
+        monkeypatch.delitem(sys.modules, name)
+    from dlvr_plugin.evaluation.start import network_fit, step_watch
+
+    explain_by_trial, has_stock_methods = network_fit.explain_by_trial, step_watch.has_stock_methods
 
     opt, net = {'network_g': {'type': 'Own'}, 'datasets': {'val': {}}, 'scale': 1}, torch.nn.Conv2d(3, 3, 1)
     assert explain_by_trial(opt, 'val', net, torch.rand(1, 3, 8, 8), torch.rand(1, 3, 8, 8)) is None
     assert 'datasets.val' in explain_by_trial(opt, 'val', net, torch.rand(1, 5, 3, 8, 8), None)
     assert not has_stock_methods(type('OwnModel', (), {'test': print})())
+
+
+def test_star_import_provides_moved_names_and_warns_only_where_they_are_new():
+    with pytest.warns(FutureWarning, match='has moved'):
+        exec('from dlvr_plugin.inference.loading import *', names := {})
+    assert {'load_generator', 'load_network'} <= names.keys()
+    exec('from dlvr_plugin.metrics.spec import *', names := {})  # a warning would be an error
+    assert 'for_framework' not in names
+
+
+def test_pickled_matching_loss_loads_without_a_warning(monkeypatch):
+    monkeypatch.delitem(sys.modules, 'dlvr_plugin.losses.matching_losses', raising=False)
+    found = pickle.loads(b'cdlvr_plugin.losses.matching_losses\nRelationMatchingLoss\n.')
+    assert found is dlvr_plugin.losses.RelationMatchingLoss
 
 
 def test_deprecated_module_does_not_shadow_function(monkeypatch):
