@@ -22,7 +22,7 @@ from dlvr_plugin.clips.clip_folders import log_once
 from dlvr_plugin.core.program import freeze_objects, garbage_collection_paused
 from dlvr_plugin.metrics.weights import load_network
 
-_CONVENIENCE = ('tests/benchmarks/', 'tests/cli/', 'tests/inference/', 'tests/tools/', 'tests/video/')
+_CONVENIENCE = ('tests/benchmarks/', 'tests/cli/', 'tests/tools/', 'tests/video/')
 # Instructions for enabling skipped tests, keyed by a substring of the skip reason.
 _REMEDIES = {
     'Chromium': 'install Chromium: apt-get install chromium',

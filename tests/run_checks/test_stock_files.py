@@ -7,7 +7,7 @@ import pytest
 from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.user_modules import load_user_classes
 from tests.own_classes import forgetting_classes
-from tests.run_checks.start.workspace import NO_VAL, REMOVED, SCRATCH, included_file
+from tests.run_checks.workspace import NO_VAL, REMOVED, SCRATCH, included_file
 
 pytestmark = pytest.mark.extended
 IMAGES = {'name': 'images', 'type': 'PairedImageDataset', 'io_backend': {'type': 'disk'}}

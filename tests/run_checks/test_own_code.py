@@ -19,7 +19,7 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.run_checks import stages
 from tests.command_line import dlvr
 from tests.helpers import write_options
-from tests.run_checks.start.workspace import NO_VAL, SCRATCH, included_file
+from tests.run_checks.workspace import NO_VAL, SCRATCH, included_file
 
 pytestmark = pytest.mark.extended
 BRIGHT = {'path.pretrain_network_g': 'datasets/bright.pth'}  # causes a warning with stock code

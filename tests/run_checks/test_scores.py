@@ -9,7 +9,7 @@ from tensorboard.backend.event_processing.event_accumulator import EventAccumula
 
 from dlvr_plugin.evaluation import validation
 from tests.helpers import OPTION_FILES, read_options, tiny_options, video_test_set
-from tests.run_checks.start.workspace import VIMEO_TEST, included_file
+from tests.run_checks.workspace import VIMEO_TEST, included_file
 
 pytestmark = pytest.mark.extended
 

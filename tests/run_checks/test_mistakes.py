@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from tests.run_checks.start.workspace import (
+from tests.run_checks.workspace import (
     NO_VAL,
     SCRATCH,
     SMALL_EDVR,

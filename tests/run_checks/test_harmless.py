@@ -16,7 +16,7 @@ from dlvr_plugin.training.precision import Precision
 from tests.basicsr_integration.stock_runs import weights_in
 from tests.command_line import dlvr
 from tests.helpers import write_options
-from tests.run_checks.start.workspace import NO_VAL, VIMEO_TRAIN, included_file
+from tests.run_checks.workspace import NO_VAL, VIMEO_TRAIN, included_file
 from tests.training.runs import assert_equal, finish, start_together
 
 pytestmark = pytest.mark.extended

@@ -2,8 +2,8 @@ import logging
 
 import pytest
 
-from tests.basicsr_integration.conftest import entry_point, pipeline  # noqa: F401
-from tests.run_checks.start.workspace import real_data  # noqa: F401
+from tests.basicsr_integration.conftest import entry_point, pipeline, python  # noqa: F401
+from tests.run_checks.workspace import real_data  # noqa: F401
 
 
 @pytest.fixture
