@@ -2,7 +2,7 @@
 
 The classes that option files name are registered from these folders:
 
-- ``archs``: the loss network ``LossNetT`` (``loss_net_t_arch.py``), and generators that BasicSR lacks.
+- ``archs``: the loss network T (``LossNetT`` in ``loss_net_t_arch.py``), and generators that BasicSR lacks.
 - ``losses``: the paper's three losses (``content_matching_loss.py``, ``relation_matching_loss.py`` and
   ``huber_loss.py``), and other losses to mix into any model.
 - ``models``: ``DiscriminativeSpaceModel`` (``discriminative_space_model.py``), which trains a generator and T.
@@ -13,7 +13,7 @@ They are built on:
 - ``method``: the mathematics, in plain PyTorch. To read the paper's whole method, open ``method/reference.py``. To
   change it in a run, edit ``method/paper``, where ``feature_matching.py`` has the content and relation losses.
 
-These folders run a training or a test:
+These folders support training and test runs:
 
 - ``basicsr_integration``: the registration, the optional import hook, and the patches for BasicSR and its scripts.
 - ``run_checks``: the checks of a run, which cause the warnings at its start. ``stages.py`` lists them in order.

@@ -185,13 +185,13 @@ class DiscriminativeSpaceLoss(FrozenMatchingLoss):
 
 def _load_network(path: str, param_key: str | None, network_t: Mapping[str, Any] | None) -> Any:
     """Build T from ``network_t``, or else as the checkpoint records it, and load its weights."""
-    from dlvr_plugin.weights import checkpoint  # slow to import
+    from dlvr_plugin.weights import checkpoint, description, state_dicts  # slow to import
 
     content = checkpoint.read_checkpoint(path)
-    weights = checkpoint.weights_in(content, path, param_key)
+    weights = state_dicts.weights_in(content, path, param_key)
     if any(name.startswith('net_t.') for name in weights) and 'exp_avg' in weights:
         raise CheckpointError(f'{path} is a state of LearnedPerceptualLoss, whose T cannot be frozen. {_USE_NET_T}')
-    arguments = dict(network_t or (checkpoint.description_in(content, path) or {}).get('network', {}))
+    arguments = dict(network_t or (description.description_in(content, path) or {}).get('network', {}))
     name = str(arguments.pop('type', 'LossNetT'))
     arch = _find_arch(name)
     if not network_t and isinstance(arch, type) and not hasattr(arch, 'extract'):
@@ -200,8 +200,8 @@ def _load_network(path: str, param_key: str | None, network_t: Mapping[str, Any]
         del arguments['norm']
     net_t = arch(**arguments)
     try:
-        checkpoint.check_weights(
-            weights, net_t.state_dict(), where=checkpoint.name_checkpoint(content, path), network=name
+        state_dicts.check_weights(
+            weights, net_t.state_dict(), where=description.name_checkpoint(content, path), network=name
         )
     except CheckpointError as error:
         raise CheckpointError(f"{error} Set the loss's network_t as in the run that trained T.") from None

@@ -1,6 +1,6 @@
 """The paper's whole method in plain PyTorch, for reading and for copying into another project.
 
-The plugin does not import this file. Its tests check that ``DiscriminativeSpaceModel`` trains the same parameters.
+The plugin never runs this file, but its tests check that ``DiscriminativeSpaceModel`` trains the same parameters.
 Paper: Jo et al., "Learning the Loss Functions in a Discriminative Space for Video Restoration" (arXiv:2003.09124).
 
 A loss network T learns to tell real sequences from fake ones. A generator G learns to match T's features of the ground
@@ -9,7 +9,7 @@ truth, and never sees T's verdict. Start from a G that was trained with a pixel 
     net_t = LossNetwork().to(device)
     optimizer_g = torch.optim.Adam(net_g.parameters(), lr=1e-5, betas=(0.9, 0.99))
     optimizer_t = torch.optim.Adam(net_t.parameters(), lr=1e-5, betas=(0.9, 0.99))
-    for iteration, (lq, gt) in enumerate(batches):
+    for iteration, (lq, gt) in zip(range(130_000), batches):  # the paper's ground-truth crops have 128x128 pixels
         if iteration < 100_000:  # T's own phase
             with torch.no_grad():
                 restored = net_g(lq)
@@ -17,10 +17,10 @@ truth, and never sees T's verdict. Start from a G that was trained with a pixel 
         else:
             alternating_step(net_g, net_t, optimizer_g, optimizer_t, lq, gt)
 
-Shapes: ``gt`` is a ground-truth window (B, 2N + 1, 3, H, W) with N = 1 in the paper, and ``restored`` is G's estimate
-(B, 3, H, W) of its center frame. Both are RGB in [0, 1]. H and W are at least 32. T always stays in training mode.
+Shapes: ``gt`` is a ground-truth window (B, 2N + 1, 3, H, W) with N >= 1, and ``restored`` is G's estimate (B, 3, H, W)
+of its center frame. Both are RGB in [0, 1]. The paper uses N = 1. T stays in training mode, and on one device.
 
-The comments marked "Our reading" decide points that the paper leaves open, as the plugin's option files do.
+The paper leaves some points open. Adam's betas and the comments marked "Our reading" follow the plugin's option files.
 """
 
 from collections import OrderedDict
@@ -46,7 +46,7 @@ def _block(num_in_ch: int, num_out_ch: int, kernel: int, *, is_first: bool = Fal
 class LossNetwork(nn.Module):
     """The loss network T of Table 1: a feature extractor F, and a sequence classifier C.
 
-    It loads a checkpoint of the plugin's ``LossNetT``: ``net_t.load_state_dict(torch.load(path)['params'])``.
+    It loads the plugin's ``LossNetT`` of the default size: ``net_t.load_state_dict(torch.load(path)['params'])``.
     """
 
     def __init__(self) -> None:
@@ -69,7 +69,7 @@ class LossNetwork(nn.Module):
         features, x = [], sequence.transpose(1, 2)
         for block in self.extractor:
             x = block(x)
-            features.append(x)
+            features.append(x)  # Our reading: after the batch norm and before the next activation, as in Table 1.
         return features
 
     def forward(self, restored: Tensor, gt: Tensor) -> tuple[Features, Features]:
@@ -87,6 +87,7 @@ def sequence_loss(real_logits: Tensor, fake_logits: Tensor) -> Tensor:
 
 def huber(x: Tensor, y: Tensor) -> Tensor:
     """Equation 3: the Huber distance of each element, with the paper's threshold."""
+    # Our reading: the threshold applies to each element instead of a norm, and the losses average the result.
     return F.huber_loss(x, y, reduction='none', delta=0.01)
 
 
@@ -137,4 +138,5 @@ def alternating_step(
     optimizer_g.zero_grad()
     loss.backward()
     optimizer_g.step()
+    # Our reading: T's step reuses the output that G had before its own step.
     return loss.detach(), update_t(net_t, optimizer_t, restored, gt)

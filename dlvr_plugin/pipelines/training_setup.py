@@ -27,7 +27,7 @@ from dlvr_plugin.weights.training_state import load_resume_state
 def prepare(opt: dict[str, Any], given: GivenOptions, pairs: Pairs = 'known') -> 'Training':
     """Set up training and run a trial step, without writing any files.
 
-    See ``loop.train`` for the arguments and exceptions, and ``check_start`` for ``pairs``.
+    See ``training_loop.train`` for the arguments and exceptions, and ``check_start`` for ``pairs``.
     """
     state = load_state(opt, given)
     with naming_sections(given, 'val'):
@@ -58,7 +58,7 @@ def load_state(opt: dict[str, Any], given: GivenOptions) -> dict[str, Any] | Non
 class Training:
     """The data loaders, model and progress counters of a training run.
 
-    The constructor builds all components and starts the data loader. Pass the instance to ``loop.TrainingLoop`` to
+    The constructor builds all components and starts the data loader. Pass the instance to ``TrainingLoop`` to
     train, and close ``batches`` to stop the data loader. A new instance is built after each rollback. The instance
     resumes from ``state`` and reuses ``val_loaders``, if they are given.
     """

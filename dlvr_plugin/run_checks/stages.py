@@ -1,22 +1,27 @@
 """The entry point of the checks of a training or test run. It lists them in the order in which a run reaches them.
 
 1. Options, when the file has been read. The ``dlvr`` commands call ``check_options`` and ``find_warnings``
-   (``option_values``, ``loss_options``). Under BasicSR's scripts, the same problems are only warnings, and only for
-   files that use the plugin. ``check_training_file`` rejects a test file there (``script_arguments``).
+   (``option_values``, ``loss_options``). BasicSR's training script calls ``check_training_file``
+   (``script_arguments``). If a file uses the plugin, BasicSR's unmodified scripts also log the errors of
+   ``option_values`` as warnings, through ``TolerantOptions`` in ``basicsr_integration.scripts.command_line``.
 2. Data, when a dataset is built. The ``dlvr`` commands call ``build_checked_dataset`` (``dataset_layout``,
    ``sample_errors``), and BasicSR's scripts call ``build_explained_dataset`` (``script_datasets``).
 3. Weights, when the model has been built. ``check_start`` reports a checkpoint that fits only in part
    (``loaded_tensors``). Just before that, BasicSR's scripts report options without effect, with
-   ``warn_of_wrong_arguments``, ``warn_of_drowned_losses`` and ``reject_misplaced_losses`` (``built_losses``).
+   ``warn_of_wrong_arguments`` (``script_arguments``), ``warn_of_drowned_losses`` (``loss_options``) and
+   ``reject_misplaced_losses`` (``built_losses``).
 4. The first step. ``check_start`` then takes a trial step (``trial_step``) or watches the real one (``step_watch``,
    ``step_errors``), and tries the first validation frame (``validation_errors``, ``loop_fit``, ``network_fit``). Last,
    it compares the starting model's output with the data (``first_mismatch``, ``starting_point``, ``pairs``,
    ``shifts``). During the first steps, ``LossUse`` reports unused losses (``loss_use``, ``loss_sections``,
    ``loss_advice``).
 
-The manual calls stages 3 and 4 "the start check". It changes no weight, random state or sample order, and rejects only
+The manual calls ``check_start`` "the start check". It changes no weight, random state or sample order, and rejects only
 a run that has failed or has loaded no tensor. It calls only known code (see ``is_known_code``), and only observes the
 real calls of a user's code.
+
+The checks of how a run is launched stay with the code that launches it: ``check_launcher`` in ``options.arguments``,
+``check_devices`` in ``core.run_devices``, and ``reject_ignored_options`` in ``basicsr_integration.scripts``.
 """
 
 from collections.abc import Callable, Mapping
