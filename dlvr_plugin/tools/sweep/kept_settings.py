@@ -12,7 +12,8 @@ from dlvr_plugin.weights.training_state import states_in
 # The values of train.ema_decay that the included files had up to version 0.9, each with its replacements.
 _REPLACED_DECAYS = {0.998: (0.9, 0.92, 0.933, 0.96, 0.9857), 0.99: (0.846, 0.867, 0.9), 0.98: (0.2,)}
 _DECAY, _COLOR = ('train', 'ema_decay'), ('network_t', 'color_init_scale')
-_TYPE = ('network_t', 'type')
+_TYPE, _SHIFT = ('network_t', 'type'), ('train', 'discriminative_opt', 'random_shift')
+_REPLACED_SHIFT = 16  # of the base file of the paper's tables, up to version 0.10
 _SECTIONS_OF_T = ('discriminative_opt', 'adversarial_opt')
 
 
@@ -41,9 +42,9 @@ class KeptSettings:
             )
 
     def keep_loss_network(self, case: str, base: ChangedOptions) -> None:
-        """Restore T's initialization and batch statistics in a base file, before the sweep's overrides are applied.
+        """Restore T's initialization, batch statistics and shift in a base file, before the sweep's overrides.
 
-        The included files changed both settings together, so a run without ``color_init_scale`` predates the change.
+        The included files changed these settings together, so a run without ``color_init_scale`` predates the change.
         A recorded case keeps its own settings, and a new case gets those of the sweep's first run with T.
         """
         with_t = [(name, each) for name, each in self._runs if value_at(each, _TYPE) == 'LossNetT']
@@ -58,12 +59,15 @@ class KeptSettings:
         if value_at(recorded, _COLOR) is None:
             base.remove(_COLOR)
             kept.append("T's default initialization")
+        # A new case must not inherit the first run's override, so it asks all earlier runs.
+        asked = earlier if is_new else [recorded]
         for key in (('train', section, 'bn_statistics') for section in _SECTIONS_OF_T):
-            # A new case must not inherit the first run's override, so it asks all earlier runs.
-            values = [value_at(each, key) for each in (earlier if is_new else [recorded])]
-            if base.find(key) == 'per_sequence' and any(each != 'per_sequence' for each in values):
+            if base.find(key) == 'per_sequence' and any(value_at(each, key) != 'per_sequence' for each in asked):
                 base.set(key, 'joint', self._place)
                 kept.append('bn_statistics: joint')
+        if base.find(_SHIFT) == 0 and {value_at(each, _SHIFT) for each in asked} - {None} == {_REPLACED_SHIFT}:
+            base.set(_SHIFT, _REPLACED_SHIFT, self._place)
+            kept.append(f'random_shift: {_REPLACED_SHIFT}')
         if not kept:
             return
         log_once(

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune EDVR-M (x4) on REDS with the paper's method and schedule (section 4.1).
-# Differences: random_shift is 16 instead of 0, and the generator starts from your own pretraining run.
+# Differences: the generator starts from your own pretraining run.
 # The paper probably uses the larger EDVR-L.
 name: train_EDVR_M_x4_SR_REDS_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
@@ -103,7 +103,7 @@ train:
     relation_distance: elementwise  # or mean
     fake: mixed  # or generated
     bn_statistics: per_sequence  # real and fake sequences are normalized separately; the default is joint
-    random_shift: 16  # reduces grid artifacts; set to 0 to match the paper
+    random_shift: 0  # as in the paper; 16 reduces grid artifacts
 
 val:
   val_freq: !!float 5e3

@@ -151,6 +151,25 @@ def test_started_sweep_keeps_the_loss_network_of_an_earlier_release(plan_of, nam
         write_sweep(resumed)
 
 
+def method_sections(sweep):
+    sections = (each['train'].get('discriminative_opt') for each in with_t(sweep))
+    return [section for section in sections if section is not None]
+
+
+@pytest.mark.parametrize('name', ['table4', 'table6', 'table7', 'figure6'])
+def test_full_size_sweep_has_no_shift_unless_it_has_started_with_one(plan_of, name):
+    """The shift changes the scores more than most ablations do, and the baselines do not have it."""
+    path = REPOSITORY / f'options/sweep/{name}.yml'
+    earlier = plan_of(path).sweep
+    assert {each['random_shift'] for each in method_sections(earlier)} == {0}
+    for options in with_t(earlier):
+        del options['network_t']['color_init_scale']
+    for section in method_sections(earlier):
+        section['random_shift'] = 16
+    start(earlier)
+    assert {each['random_shift'] for each in method_sections(join_recorded(plan_of(path).sweep))} == {16}
+
+
 def test_started_sweep_rejects_another_initialization_of_t(plan_of):
     path = REPOSITORY / 'options/sweep/table6.yml'
     earlier = plan_of(path).sweep
