@@ -74,5 +74,5 @@ def test_logged_losses_of_a_resumed_run_replace_the_earlier_ones(tmp_path):
     )
     (tmp_path / 'train_a_1.log').write_text(line.format(900, '7.0e-01') + line.format(1000, '6.0e-01'))
     (tmp_path / 'train_a_2.log').write_text(line.format(1000, '5.0e-01'))
-    found = import_script('whole_clips_replication').logged_losses(tmp_path)
+    found = import_script('runs').logged_losses(tmp_path)
     assert found == [{'iteration': 900, 'l_t_real': '7.0e-01'}, {'iteration': 1000, 'l_t_real': '5.0e-01'}]

@@ -4,6 +4,7 @@ import argparse
 import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
 import numpy as np
 from scipy import stats
@@ -96,3 +97,13 @@ def markdown_table(methods: Mapping[str, Sequence[Mapping[str, float]]], decimal
         for method, runs in methods.items()
     ]
     return markdown(['Method', 'Runs', *decimals], rows)
+
+
+def logged_losses(experiment: Path) -> list[dict[str, Any]]:
+    """Return the losses and accuracies in the logs of BasicSR's script. A resumed run's values replace earlier ones."""
+    rows: dict[int, dict[str, Any]] = {}
+    for log in sorted(experiment.glob('train_*.log')):
+        for text, values in re.findall(r'iter: *([\d,]+), lr.*\] (.*)', log.read_text(encoding='utf-8')):
+            iteration = int(text.replace(',', ''))
+            rows[iteration] = {'iteration': iteration, **dict(re.findall(r'(\w+): (\S+)', values))}
+    return [rows[iteration] for iteration in sorted(rows)]

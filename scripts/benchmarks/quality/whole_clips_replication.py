@@ -7,7 +7,6 @@ With --validate, it instead scores the training run's checkpoints on five DAVIS 
 """
 
 import argparse
-import re
 import sys
 from dataclasses import replace
 from pathlib import Path
@@ -15,8 +14,8 @@ from pathlib import Path
 from color_scores import ColorScores
 from downloads import fetch_weights
 from fine_tuning import Model
-from runs import checkpoints_of
-from tables import Row, csv_bytes
+from runs import checkpoints_of, logged_losses
+from tables import csv_bytes
 from tasks import START, VALIDATION, ClipSet
 from whole_clips import TASK, fetch_clips, parse_flags
 
@@ -31,16 +30,6 @@ from basicvsr_data import VALIDATION_CLIPS, fetch_validation
 _MODEL = 'basicvsr-replication'
 _EXPERIMENT = Path('experiments/train_BasicVSR_zoo_replication')
 _PHASE_OF_T = 20_000  # iterations, in which the generator does not change
-
-
-def logged_losses(experiment: Path) -> list[Row]:
-    """Return the losses and accuracies in the logs of BasicSR's script. A resumed run's values replace earlier ones."""
-    rows: dict[int, Row] = {}
-    for log in sorted(experiment.glob('train_*.log')):
-        for text, values in re.findall(r'iter: *([\d,]+), lr.*\] (.*)', log.read_text(encoding='utf-8')):
-            iteration = int(text.replace(',', ''))
-            rows[iteration] = {'iteration': iteration, **dict(re.findall(r'(\w+): (\S+)', values))}
-    return [rows[iteration] for iteration in sorted(rows)]
 
 
 def validate(args: argparse.Namespace) -> None:

@@ -1,8 +1,8 @@
 """Fine-tune edvr-s-pixel or BasicVSR with the paper's losses through BasicSR's script, as paper_losses.yml defines.
 
-The command downloads the data, and writes the last network to experiments/edvr_s/NAME.safetensors. The scores and
-contact sheets of its checkpoints, on crops of five DAVIS clips, go to results/benchmark/paper_losses/NAME. Run it again
-to resume.
+The command downloads the data, and writes the last network to experiments/edvr_s/NAME.safetensors. The logged losses,
+and the scores and contact sheets of its checkpoints on crops of five DAVIS clips, go to
+results/benchmark/paper_losses/NAME. Run it again to resume.
 """
 
 import argparse
@@ -31,6 +31,8 @@ sys.path.append(str(Path(__file__).parents[2] / 'benchmarks' / 'quality'))
 from color_scores import ColorScores
 from downloads import OTHER_SOURCES, fetch_listed
 from fine_tuning import Model
+from runs import logged_losses
+from tables import csv_bytes
 from tasks import START, VALIDATION, ClipSet
 from whole_clips import TASK, parse_flags
 from whole_clips_edvr import WholeNetworks
@@ -124,7 +126,7 @@ def train(name: str, args: argparse.Namespace) -> None:
 
 
 def score(name: str, args: argparse.Namespace) -> None:
-    """Score the checkpoints of an experiment that exist, beside the starting model."""
+    """Score the checkpoints of an experiment that exist, beside the starting model, and export its losses."""
     if not (step := EXPERIMENTS[name].score_every):
         return
     folder = Path('experiments', name)
@@ -133,6 +135,8 @@ def score(name: str, args: argparse.Namespace) -> None:
     task = replace(TASK, name='paper_losses', cached=None, sets={VALIDATION: _VALIDATION_CLIPS})
     comparison = ColorValidation(task, argparse.Namespace(**{**vars(args), 'mode': name}))
     comparison.report([Model(START, resolve_weights(EXPERIMENTS[name].start)), *models], with_pairs=False)
+    if losses := logged_losses(folder):
+        write_outputs({comparison.out / 'losses.csv': csv_bytes(losses)}, sync=False)
 
 
 def run(args: argparse.Namespace) -> None:
