@@ -20,8 +20,10 @@ differences:
       - options/train/small/train_RRN_*_DiscriminativeSpace.yml
       - options/train/small/train_STFAN_*_DiscriminativeSpace.yml
       - options/train/small/train_TecoGAN_*_DiscriminativeSpace.yml
-      - options/published/train_OVD_S_paper.yml
     kinds: [scores, weights]
+    changelog: separate batch statistics
+  - cases: [options/published/train_OVD_S_paper.yml]
+    kinds: [images, scores, weights]
     changelog: separate batch statistics
   - cases: [users/own_loop, users/own_loop/loss, users/fork_script/loss]
     kinds: [exit code, files, scores]
