@@ -3,8 +3,8 @@
 It compares exit codes, weights, scores, images and the names of the written files. corpus.py and user_cases.py define
 the cases, and intended.yml lists the expected differences. The cases with users' code are also compared with unpatched
 BasicSR, and with themselves after a plugin loss is added. The exit code is 1 if there are other differences, if an
-expected one is absent, or if a case fails in both versions. The script requires the packages of the tests, and Linux or
-macOS.
+expected one is absent, or if a case that should work fails in both versions. The script requires the packages of the
+tests, and Linux or macOS.
 """
 
 import argparse
@@ -17,7 +17,7 @@ from fnmatch import fnmatchcase
 from functools import cache
 from pathlib import Path
 
-from corpus import CHECKOUT, list_cases, write_data
+from corpus import CHECKOUT, MEANT_TO_FAIL, list_cases, write_data
 from documented import without_documented_differences
 from intentions import Intentions
 from outcomes import Outcome, find_differences
@@ -42,7 +42,8 @@ def compare(
         yield from [('new', name)] * (before is None)
     else:
         found = find_differences(before, after)
-    if after is not None and any(after.codes) and (before is None or before.codes == after.codes):
+    is_failing = after is not None and any(after.codes) and not name.startswith(MEANT_TO_FAIL)
+    if is_failing and (before is None or before.codes == after.codes):
         yield 'NOT COVERED', f'{name}: fails in every version that has it: {after.last_line[:200]}'
     for kind, text in found.items():
         yield 'intended' if intended.covers(name, kind) else 'DIFFERENT', f'{name}: {kind}: {text}'

@@ -34,6 +34,7 @@ _LARGE_CROPS = {
     **{'degradation': 'BI', 'gt_size': 256, 'num_frame': 3},
 }
 _UNUSUAL = CHECKOUT / 'tests/basicsr_integration/unusual_classes.txt'
+MEANT_TO_FAIL = ('models/OwnStep/', 'models/OwnStepWithClosure/')  # they diverge, and must be stopped
 _ENTRY_POINTS = {'script': ['basicsr.train'], 'dlvr': ['dlvr_plugin.cli', 'train']}
 _MODEL_OPTIONS = {
     'Unfreezes': {'how': 'adds early'},
