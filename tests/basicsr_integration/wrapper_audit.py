@@ -11,9 +11,11 @@ import inspect
 import json
 import runpy
 import sys
+from collections import defaultdict
 from functools import partial
 from importlib.machinery import SourceFileLoader
 from pathlib import Path
+from threading import get_ident
 
 PACKAGE = Path(__file__).parents[2] / 'dlvr_plugin'
 LIBRARIES = ('torch', 'torch.serialization', 'torch.utils.checkpoint', 'torch.distributed', 'lmdb', 'cv2', 'yaml')
@@ -87,7 +89,8 @@ def is_wrapper(function):
     return function.__code__.co_filename.startswith(str(PACKAGE))
 
 
-pending = []  # for each running call: its frame, and the name and the extra argument if it calls a wrapper
+# For each thread and running call: the frame, and the name and the extra argument if it calls a wrapper.
+pending_calls = defaultdict(list)
 
 
 def prepare(function, /, *args, **kwargs):
@@ -102,11 +105,12 @@ def prepare(function, /, *args, **kwargs):
             args, kwargs = (), {**dict(zip(names, args, strict=False)), **kwargs}
         if 'extra' in signature.parameters:
             extra = kwargs['extra'] = Extra()
-    pending.append((sys._getframe(1), name, extra))
+    pending_calls[get_ident()].append((sys._getframe(1), name, extra))
     return partial(function, *args, **kwargs)
 
 
 def finish(result):
+    pending = pending_calls[get_ident()]  # the validation saves its images in another thread
     frame, name, extra = pending.pop()
     while frame is not sys._getframe(1):  # that call has raised an exception
         frame, name, extra = pending.pop()
