@@ -1,14 +1,16 @@
 """Generate an animation of foliage, faces and text in consecutive frames, with one column per model.
 
-The clip is 020 of REDS4 (Nah et al., CC BY 4.0), which the tests on whole clips download.
+The clip is 020 of REDS4 (Nah et al., CC BY 4.0), which the tests on whole clips download. A WebP file in place of a
+model contains finished crops. edvr_s_joint.webp preserves the crops of a run whose weights were not kept.
 """
 
 import argparse
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 
 import numpy as np
-from animation import below_label, tracked_crops, write_animation
+from animation import below_label, read_animation, tracked_crops, write_animation
 
 from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.clips.clip_reader import ClipReader
@@ -37,24 +39,34 @@ def restored(model: str, truth: np.ndarray) -> list[np.ndarray]:
     return [to_image(each)[..., ::-1] for each in frames]
 
 
+def column_of(frames: Sequence[np.ndarray], truth: np.ndarray) -> np.ndarray:
+    """Return the magnified regions of each inner frame, one above the other."""
+    inner = slice(CONTEXT, -CONTEXT)
+    rows = (tracked_crops(frames[inner], truth[inner], each) for each in REGIONS)
+    return np.concatenate([np.pad(each, ((0, 0), (0, 4), (0, 0), (0, 0)), constant_values=255) for each in rows], 1)
+
+
+def read_truth() -> np.ndarray:
+    """Return the ground-truth frames (T, h, w, 3) in BGR."""
+    return np.stack(list(ClipReader(SETS['REDS'].source).read_frames('020', *FRAMES)))
+
+
 def main() -> None:
     """Write the animation."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('out', type=Path, help='the WebP file')
-    parser.add_argument('models', nargs='+', metavar='TITLE=MODEL', help='a model name or a checkpoint')
+    parser.add_argument('models', nargs='+', metavar='TITLE=MODEL', help='a model name, a checkpoint or a WebP file')
     args = parser.parse_args()
     if args.out.exists() and args.out.resolve().parent != FIGURES:
         parser.error(f'{args.out} already exists. Choose another name.')
     if untitled := [each for each in args.models if '=' not in each]:
         parser.error(f'{untitled[0]} has no title. Write it as TITLE=MODEL.')
     apply_patches()
-    truth = np.stack(list(ClipReader(SETS['REDS'].source).read_frames('020', *FRAMES)))
-    clips = {title: restored(model, truth) for title, _, model in (each.partition('=') for each in args.models)}
-    inner, columns = slice(CONTEXT, -CONTEXT), []
-    for title, frames in {**clips, 'Ground truth': truth}.items():
-        rows = (tracked_crops(frames[inner], truth[inner], each) for each in REGIONS)
-        spaced = [np.pad(each, ((0, 0), (0, 4), (0, 0), (0, 0)), constant_values=255) for each in rows]
-        columns.append(below_label(title, np.concatenate(spaced, 1)))
+    truth, columns = read_truth(), []
+    for title, _, model in (each.partition('=') for each in args.models):
+        crops = read_animation(Path(model)) if model.endswith('.webp') else column_of(restored(model, truth), truth)
+        columns.append(below_label(title, crops))
+    columns.append(below_label('Ground truth', column_of(truth, truth)))
     write_animation(args.out, map(line_up, zip(*columns, strict=True)))
 
 
