@@ -19,23 +19,24 @@ nav:
   - Home: README.md
   - Getting started:
       - tutorial.md
+      - glossary.md
       - pretrained.md
       - platforms.md
-  - Train:
+      - troubleshooting.md
+  - Guides:
       - train.md
+      - test.md
+      - mix.md
       - data.md
       - generators.md
-      - basicsr.md
-      - own_code.md
-  - Test:
-      - test.md
       - evaluate.md
-  - Mix the losses:
-      - mix.md
-      - learned_loss.md
+      - paper_experiments.md
+      - own_code.md
+      - other_trainers.md
   - The methods:
       - how_it_works.md
       - results.md
+      - results_appendix.md
       - performance.md
   - Extras:
       - restore.md
@@ -45,11 +46,18 @@ nav:
       - sweeps.md
       - survey.md
   - Reference:
+      - training_reference.md
+      - resume.md
+      - clusters.md
+      - test_reference.md
+      - mix_reference.md
+      - learned_loss.md
+      - start_check.md
+      - basicsr.md
       - cli.md
       - options.md
       - api.md
       - restore_reference.md
       - public.md
       - files.md
-      - troubleshooting.md
       - changelog.md

@@ -258,7 +258,7 @@ def format_option_index() -> str:
 GENERATED = {
     'README.md': lambda: format_results('README.md'),
     'docs/results.md': format_results,
-    'docs/tutorial.md': lambda: format_results('docs/tutorial.md'),
+    'docs/results_appendix.md': lambda: format_results('docs/results_appendix.md'),
     'docs/cli.md': format_cli,
     'docs/api.md': format_api,
     'docs/options.md': format_reference,

@@ -156,7 +156,7 @@ def test_full_size_test_file_reports_the_papers_metrics(name):
 
 
 def test_each_row_of_the_paper_has_a_training_file_and_its_test_file():
-    page = (OPTIONS.parent / 'docs/train.md').read_text('utf-8')
+    page = (OPTIONS.parent / 'docs/paper_experiments.md').read_text('utf-8')
     rows = re.findall(r'^\| ([25][ab]).*Ours.*?`(\S+\.yml)` \| `(\S+\.yml)`', page, re.MULTILINE)
     assert [row[0] for row in rows] == ['2a', '2a', '2b', '5a', '5a', '5b']
     for _, train, test in rows:

@@ -21,7 +21,8 @@ from dlvr_plugin.core.platforms import format_command
 
 _SYSTEM_FOLDERS = ('$RECYCLE.BIN', '@eaDir', 'lost+found', 'System Volume Information')  # hidden by file managers
 _PREPARATION_PAGES = {
-    **dict.fromkeys(('REDS', 'REDS4', 'DVD', 'DF2K'), 'docs/train.md'),
+    **dict.fromkeys(('REDS', 'REDS4', 'DVD'), 'docs/train.md'),
+    'DF2K': 'docs/training_reference.md',
     'Vid4': 'docs/pretrained.md',
     'demo_video': 'docs/tutorial.md',
 }

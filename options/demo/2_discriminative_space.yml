@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
 # The paper's method: train the loss network T for 120 iterations, then alternate between T and the tiny EDVR for
-# 500 iterations. The settings differ from the paper so that training takes only minutes (see docs/train.md).
+# 500 iterations. The settings differ from the paper so that training takes only minutes (docs/paper_experiments.md).
 name: demo_2_discriminative_space
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel

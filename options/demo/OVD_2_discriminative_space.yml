@@ -2,7 +2,7 @@
 # Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Fine-tune a small STRCNN (the OVD network) for deblurring with the paper's method on the demo clips.
 # The loss network T is trained for 150 iterations, followed by 200 iterations of alternating training.
-# See docs/train.md for the differences from the paper.
+# See docs/paper_experiments.md for the differences from the paper.
 # Measured speed on one CPU core: 0.2 s per iteration for T only, 0.35 s for alternating training.
 name: demo_OVD_2_discriminative_space
 model_type: DiscriminativeSpaceModel

@@ -2,7 +2,7 @@
 # Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Fine-tune a small STFAN for deblurring with the paper's method on the demo clips.
 # The loss network T is trained for 80 iterations, followed by 130 iterations of alternating training.
-# See docs/train.md for the differences from the paper.
+# See docs/paper_experiments.md for the differences from the paper.
 # Measured speed on one CPU core: 0.3 s per iteration for T only, 0.6 s for alternating training.
 name: demo_STFAN_2_discriminative_space
 model_type: DiscriminativeSpaceModel

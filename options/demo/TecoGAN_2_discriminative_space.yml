@@ -2,7 +2,7 @@
 # Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Fine-tune a small TecoGAN generator (x4, BD) with the paper's method on the demo clips.
 # The loss network T is trained for 100 iterations, followed by 150 iterations of alternating training.
-# See docs/train.md for the differences from the paper.
+# See docs/paper_experiments.md for the differences from the paper.
 # Measured speed on one CPU core: 0.3 s per iteration for T only, 0.5 s for alternating training.
 name: demo_TecoGAN_2_discriminative_space
 model_type: DiscriminativeSpaceModel

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
 # Fine-tune the reconstruction layers of BasicSR's official BasicVSR (x4) with the paper's method, on the short schedule
-# of docs/train.md. This command writes the cached features:
+# of docs/paper_experiments.md. This command writes the cached features:
 #   python scripts/benchmarks/quality/run.py video --quick
 name: train_BasicVSR_paper_short
 imports: [options/published/basicvsr_cache.py]

@@ -1,4 +1,4 @@
-"""The steps in ``docs/mix.md`` make the losses train and resume in a fork that has renamed the package."""
+"""The steps in ``docs/other_trainers.md`` make the losses train and resume in a fork that has renamed the package."""
 
 import shutil
 
@@ -36,7 +36,7 @@ def fork(tmp_path):
         for old, new in EDITS.items():
             text = text.replace(old, new)
         path.write_text(text + OWN_LOSS * (path.name == 'basic_loss.py'), encoding='utf-8')
-    (steps,) = (each.code for each in blocks_of(REPOSITORY / 'docs/mix.md') if 'lbasicsr' in each.code)
+    (steps,) = (each.code for each in blocks_of(REPOSITORY / 'docs/other_trainers.md') if 'lbasicsr' in each.code)
     with (package / '__init__.py').open('a', encoding='utf-8') as file:
         file.write(f"\n{steps}\nimport sys\nassert 'basicsr' not in sys.modules\n")
     return package

@@ -39,7 +39,7 @@ def test_a_verdict_requires_three_raters_who_agree(tmp_path, natural, expected):
     (file := tmp_path / 'ratings.csv').write_bytes(tables.csv_bytes(ratings.rate(methods, 'Ours', tmp_path)))
     dark, bright = tables.rating_table(tables.read_csv(file)).splitlines()[2:]
     assert dark == f'| Ours against Dark | Preferred, 6-0, 6-0, 6-0 | {expected} |'
-    assert bright.startswith('| Ours against Bright | Rival preferred, 0-6, 0-6, 0-6 |')
+    assert bright.startswith('| Ours against Bright | Rated worse, 0-6, 0-6, 0-6 |')
 
 
 def test_answers_apply_only_to_the_rated_images(tmp_path):
@@ -66,7 +66,7 @@ def test_ties_are_omitted_from_the_counts():
 
 def test_score_table_averages_clips_without_an_interval():
     rows = [{'set': 'A', 'method': 'x', 'clip': x, **dict.fromkeys(tables.COLUMNS, x)} for x in (1.0, 2.0)]
-    assert tables.score_table(rows).splitlines()[2:] == ['| A | x | 1.500 | 1.500 | 1.50 | 1.50 | 1.5 | 1.500 |']
+    assert tables.score_table(rows).splitlines()[2:] == ['| A | x | 1.500 | 1.500 | 1.50 | 1.50 | 1.5 | 1.50 | 1.500 |']
 
 
 def test_score_table_averages_seeds_and_keeps_missing_values_empty(tmp_path):

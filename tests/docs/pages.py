@@ -81,9 +81,11 @@ def spans_of(text: str) -> list[str]:
 
 
 def anchors_of(page: Path) -> set[str]:
-    """Return the anchors that GitHub generates for the headings of a page."""
-    headings = re.findall(r'^#+ (.+)$', prose_of(page), re.MULTILINE)
-    return {re.sub(r'[^\w\- ]', '', heading.lower()).replace(' ', '-') for heading in headings}
+    """Return the anchors that GitHub generates for the headings of a page, and the explicit ones."""
+    prose = prose_of(page)
+    headings = re.findall(r'^#+ (.+)$', prose, re.MULTILINE)
+    generated = {re.sub(r'[^\w\- ]', '', heading.lower()).replace(' ', '-') for heading in headings}
+    return generated | set(re.findall(r'<a id="([\w-]+)">', prose))
 
 
 def links_of(page: Path) -> list[str]:

@@ -177,7 +177,7 @@ def rules(section, prefix=''):
 
 
 def test_documented_resume_rules_match_option_schema():
-    page = (REPOSITORY / 'docs/train.md').read_text(encoding='utf-8')
+    page = (REPOSITORY / 'docs/resume.md').read_text(encoding='utf-8')
     (table,) = (block for block in page.split('\n\n') if '\n| `model_type`, `host_model`' in block)
     *rows, default = (row.strip('| ').split(' | ') for row in table.split('\n')[2:])
     documented = {key.strip('`'): text for keys, text in rows for key in keys.split(', ')}

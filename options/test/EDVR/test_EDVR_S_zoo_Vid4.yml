@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../../schema.json
-# Test a pretrained model on Vid4 without skipping frames or borders, as in the table of docs/results.md.
+# Test a pretrained model on Vid4 without skipping frames or borders, as in docs/results_appendix.md.
 name: test_EDVR_S_zoo_Vid4
 model_type: EDVRModel
 scale: 4

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../../schema.json
-# Test the deblurring model on REDS4 without skipping frames or borders, as in the table of docs/results.md.
+# Test the deblurring model on REDS4 without skipping frames or borders, as in docs/results_appendix.md.
 # On a CPU, a whole clip needs 6.5 GiB of memory. With less, set val.chunk_frames.
 name: test_OVD_S_zoo_REDS4
 model_type: VideoRecurrentModel

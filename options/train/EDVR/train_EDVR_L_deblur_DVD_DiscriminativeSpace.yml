@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune BasicSR's official EDVR-L for deblurring on DVD with the paper's settings (section 4.2).
 # Differences: the paper trains EDVR only on REDS. The official weights have not seen DVD, so part of any gain comes
-# from the new data. docs/train.md describes a control.
+# from the new data. docs/paper_experiments.md describes a control.
 # Download the weights first: dlvr models --download edvr-l-deblur
 # This file has run only for a few iterations, with random weights and a small stand-in for the data.
 # In 4x super-resolution, these losses draw a gray grid and strokes, with a slight color cast (docs/results.md).

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune a small single-image EDSR (x4) with the paper's method on a short schedule (minutes instead of days).
-# See docs/train.md for the differences from the paper.
+# See docs/paper_experiments.md for the differences from the paper.
 # Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
 name: train_EDSR_small_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel

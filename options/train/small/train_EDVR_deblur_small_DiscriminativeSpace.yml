@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune a small EDVR for deblurring with the paper's method on a short schedule (minutes instead of days).
-# See docs/train.md for the differences from the paper.
+# See docs/paper_experiments.md for the differences from the paper.
 # Prepare the training datasets:
 #   dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation motion_blur --blur-frames 3
 name: train_EDVR_deblur_small_DiscriminativeSpace

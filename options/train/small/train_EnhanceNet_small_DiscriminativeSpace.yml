@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune the single-image EnhanceNet (x4) with the paper's method on a short schedule (minutes instead of
 # days).
-# See docs/train.md for the differences from the paper.
+# See docs/paper_experiments.md for the differences from the paper.
 # Prepare the dataset: dlvr data prepare CLIPS datasets/small.lmdb
 name: train_EnhanceNet_small_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel

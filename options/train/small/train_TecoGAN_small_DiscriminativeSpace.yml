@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune FRVSR (x4, BD), the TecoGAN generator, with the paper's method on a short schedule (minutes instead of
 # days).
-# See docs/train.md for the differences from the paper.
+# See docs/paper_experiments.md for the differences from the paper.
 # Prepare the dataset: dlvr data prepare CLIPS datasets/small.lmdb
 name: train_TecoGAN_small_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel

@@ -11,36 +11,64 @@ from tasks import BLENDED, PREVIOUS, VALIDATION
 
 RESULTS = Path(__file__).with_name('results')
 _MAIN_SCORES = ('lpips', 'dists', 'psnr', 'tof')
+# The names in docs/glossary.md of the runs that have other names in the stored results.
+_NAMES = {
+    'Official weights': 'basicvsr-reds',
+    'LPIPS rival': 'basicvsr-lpips',
+    'control-l1': 'edvr-s-l1',
+    'control-paper': 'edvr-s-paper-plain',
+    'recipe': 'edvr-s-joint',
+    'Mixed EDVR': 'edvr-s-mixed',
+    'Mixed BasicVSR': 'basicvsr-mixed',
+    'EDVR with pixel weight 10': 'edvr-s-mixed-10',
+    'BasicVSR with pixel weight 10': 'basicvsr-mixed-10',
+    'paper': 'demo_train_paper',
+    'learned': 'demo_train_learned',
+}
+_LOSSES = {
+    'L1 + LPIPS-Alex': 'LPIPS loss with AlexNet',
+    'L1 + LPIPS-VGG': 'LPIPS loss with VGG',
+    'L1 + LPIPS-Alex + terms': 'LPIPS loss with AlexNet + antialiasing terms',
+    'L1': 'Only L1',
+    'Paper method': "Paper's method, shortened",
+    'Paper method + terms': "Paper's method, shortened + antialiasing terms",
+    'Frozen features': 'Learned loss with frozen features',
+    PREVIOUS: 'Learned loss with the backbone recipe',
+    'Ours': 'Learned loss',
+}
 _HEADLINE = {
-    'IMDN': 'IMDN, a single-image rival',
-    'edvr-s-pixel': 'edvr-s-pixel',
-    'recipe': 'EDVR, paper recipe, not shipped',
-    'edvr-s-paper': 'edvr-s-paper',
-    'edvr-s-learned': 'edvr-s-learned',
-    'Official weights': 'Official BasicVSR',
-    'LPIPS rival': 'Rival BasicVSR with LPIPS',
-    'basicvsr-paper': 'basicvsr-paper',
-    'basicvsr-learned': 'basicvsr-learned',
+    'edvr-s-pixel': 'Small EDVR before fine-tuning',
+    'edvr-s-joint': "Small EDVR, the paper's method",
+    'edvr-s-learned': 'Small EDVR, the learned loss',
+    'basicvsr-reds': 'Official BasicVSR before fine-tuning',
+    'basicvsr-learned': 'BasicVSR, the learned loss',
+    'basicvsr-lpips': 'BasicVSR, an LPIPS loss with our penalties',
 }
 _ABLATIONS = {
     'Starting model': 'edvr-s-pixel',
-    'recipe 5000': 'Recipe',
+    'recipe 5000': 'edvr-s-joint',
     'recipe_no_relation 5000': 'No relation loss',
-    'recipe_restored_neighbors 5000': 'Restored neighbors',
-    'recipe_antialiased 5000': 'Remedy',
+    'recipe_restored_neighbors 5000': 'No new fake',
+    'recipe_antialiased 5000': 'Random shift and AntialiasingLoss',
 }
+
+
+def _renamed(row: Row) -> Row:
+    """Return a stored row with the docs' names of its runs."""
+    names = {key: row[key].removesuffix(BLENDED) for key in ('method', 'rival', 'left', 'right') if key in row}
+    return {**row, **{key: row[key].replace(name, _NAMES.get(name, name)) for key, name in names.items()}}
 
 
 def doc_table(files: str, view: str | None) -> str:
     """Format CSV files, separated by commas, in full or in the view that a page names."""
-    tables = {each: read_csv(RESULTS / each) for each in files.split(',')}
+    tables = {each: [*map(_renamed, read_csv(RESULTS / each))] for each in files.split(',')}
     rows = [row for each in tables.values() for row in each]
     if view == 'study':
         return study_table(Path(files).stem, rows)
     if view == 'headline':
         return mean_table(rows, 'Vid4', _HEADLINE, _MAIN_SCORES)
     if view == 'ablations':
-        return mean_table(rows, VALIDATION, _ABLATIONS, ('lpips', 'dists', 'psnr', 'chroma_noise', 'color_drift'))
+        return mean_table(rows, VALIDATION, _ABLATIONS, (*_MAIN_SCORES, 'grid', 'chroma_noise', 'color_drift'))
     if view == 'deblurring':
         return mean_table(rows, 'REDS', {row['method']: row['method'] for row in rows}, _MAIN_SCORES)
     if view == 'changes':
@@ -57,7 +85,8 @@ def _first_set(task: str, rows: Sequence[Row]) -> list[Row]:
     """Return the main scores of a task's first test set. The backbone recipe is recommended only for deblurring."""
     omitted = {PREVIOUS + BLENDED, *([] if task == 'deblurring' else [PREVIOUS])}
     return [
-        {'set': task.capitalize(), **{key: row[key] for key in ('method', 'lpips', 'dists', 'psnr', 'mosaic')}}
+        {'set': task.capitalize(), 'method': _LOSSES.get(row['method'], row['method'])}
+        | {key: row[key] for key in ('lpips', 'dists', 'psnr', 'mosaic')}
         for row in rows
         if row['set'] == rows[0]['set'] and row['method'] not in omitted
     ]
@@ -86,7 +115,9 @@ def change_table(tables: Sequence[Sequence[Row]]) -> str:
                 changes = (f'{b - a:+.2f}' if key == 'psnr' else f'{100 * (b / a - 1):+.0f}' for a, b in pairs)
                 cells.append(', '.join(changes))
             lines.append([method, *cells, ', '.join(f'{_mean(clips[method, name], "mosaic"):.1f}' for name in sets)])
-    return markdown(['Method', 'LPIPS (%) ↓', 'DISTS (%) ↓', 'PSNR (dB) ↑', 'tOF (%) ↓', 'Final mosaic (%) ↓'], lines)
+    return markdown(
+        ['Method', 'LPIPS (%) ↓', 'DISTS (%) ↓', 'PSNR (dB) ↑', 'tOF (%) ↓', 'Mosaic after training (%) ↓'], lines
+    )
 
 
 def mean_table(rows: Sequence[Row], name: str, labels: Mapping[str, str], keys: Sequence[str]) -> str:

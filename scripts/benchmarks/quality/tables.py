@@ -12,7 +12,7 @@ from runs import format_mean, markdown
 
 Row = Mapping[str, Any]
 # The question 'sharp' asks for overall quality. Stored ratings contain that key.
-QUESTIONS = {'sharp': ('preferred', 'rival preferred'), 'natural': ('more natural', 'less natural')}
+QUESTIONS = {'sharp': ('preferred', 'rated worse'), 'natural': ('more natural', 'less natural')}
 RATERS = 3  # per question
 COLUMNS = {  # the heading and the decimals
     'lpips': ('LPIPS ↓', 3),
@@ -29,7 +29,7 @@ COLUMNS = {  # the heading and the decimals
     'color_drift': ('Cast ↓', 2),
     'minutes': ('Minutes', 0),
 }
-_CLIP_COLUMNS = ('lpips', 'dists', 'psnr', 'psnr_y', 'mosaic', 'tof')
+_CLIP_COLUMNS = ('lpips', 'dists', 'psnr', 'psnr_y', 'mosaic', 'grid', 'tof')
 
 
 def csv_bytes(rows: Sequence[Row]) -> bytes:
