@@ -29,9 +29,10 @@ from tests.stored.make import PLACE, answer_all
 
 HERE = Path(__file__).parent
 CLIP = [f'{index:08d}.png' for index in range(4)]
+RELEASES = ('0.1.0', '0.2.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0', '0.10.0')
 
 
-@pytest.fixture(params=['0.1.0', '0.2.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0'])
+@pytest.fixture(params=RELEASES)
 def release(request, tmp_path, monkeypatch):
     """Extract the archive of a release into the working directory and return the version number."""
     with tarfile.open(HERE / f'{request.param}.tar.xz') as archive:
@@ -111,7 +112,7 @@ def test_legacy_checkpoint_loads_and_restore_job_resumes(release):
     assert cv2.imread(f'restored/{CLIP[0]}').any() == (release == '0.1.0')
 
 
-@pytest.mark.parametrize('release', ['0.2.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0'], indirect=True)
+@pytest.mark.parametrize('release', RELEASES[1:], indirect=True)
 def test_finished_sweep_from_older_release_is_not_rerun(release, capsys):
     assert main(['sweep', 'run', 'sweep.yml', '--dry-run']) == 0
     assert '0 of 1 runs' in capsys.readouterr().out
@@ -145,7 +146,7 @@ def test_legacy_sweep_evaluates_non_ema_weights(release):
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize('release', ['0.2.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0'], indirect=True)
+@pytest.mark.parametrize('release', RELEASES[1:], indirect=True)
 def test_legacy_user_study_can_be_resumed(release, capsys):
     for answered in (1, 2):
         assert main(['survey', 'table', 'study']) == 0
