@@ -161,6 +161,7 @@ class Safeguards:
         phase = self.model.phase(self.position.current_iter) if has_phases else ''
         if phase != self._phase:
             self.logger.info(f'From iteration {self.position.current_iter}: {phase}.')
+            self._balance = BalanceMonitor()  # the accuracies of the previous phase must not count
         self._phase = phase
 
     @contextmanager
@@ -180,7 +181,8 @@ class Safeguards:
         values = {**losses, **{f'grad_norm_{letter}': float(norm) for letter, norm in self.updates.grad_norms.items()}}
         if self.updates.offset is not None:
             values['dcn_offset'] = float(self.updates.offset)
-        if advice := self._balance.advice(self.position.current_iter, values):
+        is_generator_fixed = 'g' not in self.updates.grad_norms
+        if advice := self._balance.advice(self.position.current_iter, values, is_generator_fixed=is_generator_fixed):
             self.logger.warning(advice)
         return values
 

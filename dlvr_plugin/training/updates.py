@@ -34,11 +34,12 @@ class BalanceMonitor:
         self._start: int | None = None
         self._accuracies: list[tuple[float, float]] = []
 
-    def advice(self, current_iter: int, log: dict[str, Any]) -> str | None:
+    def advice(self, current_iter: int, log: dict[str, Any], *, is_generator_fixed: bool = False) -> str | None:
         """Record the loss network's accuracies, and periodically check them for signs of unhealthy training.
 
         The check runs every ``patience`` iterations and returns a warning message if it finds a problem. Only
-        ``t_acc_real`` and ``t_acc_fake`` of ``log`` are used. Both are in [0, 1].
+        ``t_acc_real`` and ``t_acc_fake`` of ``log`` are used. Both are in [0, 1]. T is expected to saturate against
+        a fixed generator, so that causes no warning.
         """
         if 't_acc_real' not in log or 't_acc_fake' not in log:
             return None
@@ -52,7 +53,7 @@ class BalanceMonitor:
             f'on real patches and {fake:.0%} on fake patches. '
         )
         self._start, self._accuracies = None, []
-        if min(real, fake) > 0.99:
+        if min(real, fake) > 0.99 and not is_generator_fixed:
             return found + (
                 'T has saturated and may no longer adapt to the remaining errors of the generator. '
                 'Reduce train.optim_t.lr or train.init_t_iters.'

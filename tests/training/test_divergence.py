@@ -179,6 +179,18 @@ def test_degenerate_loss_network_accuracy_triggers_warning(accuracies, advice):
     assert monitor.advice(5, {'l_pix': 1.0}) is None
 
 
+@pytest.mark.parametrize(('init_t_iters', 'warnings'), [(6, 0), (4, 0), (3, 1)])
+def test_saturation_is_reported_only_for_the_alternating_phase(run, monkeypatch, init_t_iters, warnings):
+    class PerfectT(BalanceMonitor):
+        def advice(self, current_iter, log, **flags):
+            self.patience = 2
+            return super().advice(current_iter, {'t_acc_real': 1.0, 't_acc_fake': 1.0}, **flags)
+
+    monkeypatch.setattr('dlvr_plugin.training.safeguards.BalanceMonitor', PerfectT)
+    code, log, _ = run(init_t_iters=init_t_iters)
+    assert (code, log.count('T has saturated')) == (0, warnings)
+
+
 def test_loss_network_features_stay_finite_in_fp16():
     """Batch norm's sum of squares would overflow fp16, but PyTorch accumulates it in float32."""
     torch.manual_seed(0)
