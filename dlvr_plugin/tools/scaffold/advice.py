@@ -75,7 +75,7 @@ def find_risks(opt: Mapping[str, Any], clips: Clips, weights: Path, generator: L
     if chosen == 'motion_blur' and clips.lq is None and is_stateless_ovd(generator):
         yield (
             'Averaged frames resemble real blur only if the clips have a high frame rate, and other blur can make the '
-            'model worse (docs/results.md). If you have blurred frames, pass them with --lq.'
+            'model worse (docs/results_appendix.md). If you have blurred frames, pass them with --lq.'
         )
     if (spec := generator.spec) and spec.is_recurrent and network != 'BasicVSRHead' and 'freeze_g' not in train:
         can_freeze = has_separate_recurrence(spec)

@@ -29,7 +29,9 @@ from dlvr_plugin.weights.model_zoo import portable_path
 from dlvr_plugin.weights.state_dicts import key_to_restore_with
 
 FILES = ('1_discriminative_space.yml', '2_test.yml')
-_DEBLURRING_RECIPE = '\n    recipe: backbone  # rated more natural on blur (docs/results.md)\n    excess_weight: 20'
+_DEBLURRING_RECIPE = (
+    '\n    recipe: backbone  # rated more natural on blur (docs/results_appendix.md)\n    excess_weight: 20'
+)
 _FROZEN = '  freeze_g: all_but_reconstruction  # a recurrence that is trained on short samples can diverge\n'
 _FROZEN_STATE = '  freeze_g: [dtb, decoder.f]  # the pretraining does not use the recurrent state\n'
 _FROZEN_NORM = '  freeze_norm_g: true  # small batches would damage any pretrained batch norm statistics\n'

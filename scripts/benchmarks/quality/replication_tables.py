@@ -88,10 +88,10 @@ def reading_table(rows: Sequence[Row]) -> str:
 def absolute_table(rows: Sequence[Row]) -> str:
     """Format the scores of each method, with 95% Student intervals if there are several seeds."""
     columns = {key: COLUMNS[key] for key in _ABSOLUTE} | {'tof': ('Squared tOF ↓', 3)}
-    lines = [
-        [method, *(format_mean([each[key] for each in seeds.values()], digits) for key, (_, digits) in columns.items())]
-        for method, seeds in means_of(rows).items()
-    ]
+    lines = []
+    for method, seeds in means_of(rows).items():
+        cells = (format_mean([each[key] for each in seeds.values()], digits) for key, (_, digits) in columns.items())
+        lines.append(['Starting model' if method == START else method, *cells])
     return markdown(['Method', *(heading for heading, _ in columns.values())], lines)
 
 
