@@ -8,6 +8,7 @@ from artifacts import chroma_noise, color_drift
 from fine_tuning import Model
 from tables import Row
 from whole_clips import WholeClips
+from whole_clips_edvr import WholeNetworks
 
 from dlvr_plugin.clips.clip_reader import ClipReader
 
@@ -31,3 +32,7 @@ class ColorScores(WholeClips):
             clips = (ClipReader(each).read_frames(row['clip']) for each in (restored[methods.index(row['method'])], gt))
             rows.append({**row, **color_scores(*clips)})
         return rows
+
+
+class ColorScoresOfNetworks(ColorScores, WholeNetworks):
+    """The same for models that share no layers."""

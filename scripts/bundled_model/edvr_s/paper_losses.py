@@ -28,14 +28,13 @@ from dlvr_plugin.weights.model_zoo import resolve_weights
 from dlvr_plugin.weights.training_state import states_in
 
 sys.path.append(str(Path(__file__).parents[2] / 'benchmarks' / 'quality'))
-from color_scores import ColorScores
+from color_scores import ColorScoresOfNetworks
 from downloads import OTHER_SOURCES, fetch_listed
 from fine_tuning import Model
 from runs import logged_losses
 from tables import csv_bytes
 from tasks import START, VALIDATION, ClipSet
 from whole_clips import TASK, parse_flags
-from whole_clips_edvr import WholeNetworks
 
 _EDVR = 'edvr-s-pixel'
 _VALIDATION_CLIPS = ClipSet(DATA / 'DAVIS_val', (192, 256), rated=(1, 1))
@@ -73,10 +72,6 @@ class Experiment:
 EXPERIMENTS = {
     name: Experiment(**each) for name, each in yaml.safe_load((HERE / 'paper_losses.yml').read_bytes()).items()
 }
-
-
-class ColorValidation(ColorScores, WholeNetworks):
-    """A comparison of whole networks that also measures colored patterns and casts."""
 
 
 def result_of(name: str) -> Path:
@@ -133,7 +128,7 @@ def score(name: str, args: argparse.Namespace) -> None:
     files = {each: folder / f'models/net_g_{each}.pth' for each in range(step, last_iteration(folder) + 1, step)}
     models = [Model(f'{name} {iteration}', file) for iteration, file in files.items() if file.exists()]
     task = replace(TASK, name='paper_losses', cached=None, sets={VALIDATION: _VALIDATION_CLIPS})
-    comparison = ColorValidation(task, argparse.Namespace(**{**vars(args), 'mode': name}))
+    comparison = ColorScoresOfNetworks(task, argparse.Namespace(**{**vars(args), 'mode': name}))
     comparison.report([Model(START, resolve_weights(EXPERIMENTS[name].start)), *models], with_pairs=False)
     if losses := logged_losses(folder):
         write_outputs({comparison.out / 'losses.csv': csv_bytes(losses)}, sync=False)
