@@ -11,7 +11,9 @@ from dlvr_plugin.method.paper.loss_network import BNStatistics, Fake
 from dlvr_plugin.models.host_models import GeneratorType
 
 _OTHER_STATISTICS = OnResume(
-    'applied', 'T has learned with the earlier statistics; restore them to keep the run unchanged'
+    'applied',
+    'T was trained with the other kind of batch norm statistics, so '
+    'restore the earlier value to keep the run unchanged',
 )
 
 
