@@ -71,7 +71,7 @@ def test_run_with_the_default_t_resumes_with_the_settings_of_the_paper_files(opt
     state = {'iter': 10, 'options': given(opt).values}
     given(after).check_resumable(state, tmp_path / '10.state')
     (line,) = given(after).changes_since(state)
-    assert re.search('bn_statistics: joint -> per_sequence, from iteration 11 .*restore them', line)
+    assert re.search('bn_statistics: joint -> per_sequence, from iteration 11 .*restore the earlier value', line)
 
 
 def test_option_diff_ignores_explicit_defaults(opt):
