@@ -79,14 +79,21 @@ _BUNDLED_MODELS = {
         base=BASICVSR,
     ),
     'basicvsr-paper': BundledModel(
-        "Clean or lightly compressed video. BasicVSR with the paper's method.", folder=FINETUNED_FOLDER, base=BASICVSR
+        "For comparisons. BasicVSR with a shortened variant of the paper's method.",
+        folder=FINETUNED_FOLDER,
+        base=BASICVSR,
+    ),
+    'basicvsr-replication': BundledModel(
+        "For comparisons. BasicVSR with the paper's method and the paper's settings.",
+        folder=FINETUNED_FOLDER,
+        base=BASICVSR,
     ),
     'edvr-s-pixel': BundledModel(
         'Clean video. A small EDVR with a pixel loss, to start fine-tuning from.', folder=EDVR_FOLDER
     ),
     'edvr-s-learned': BundledModel('Clean video. The small EDVR with LearnedPerceptualLoss.', folder=EDVR_FOLDER),
     'edvr-s-paper': BundledModel(
-        "For comparisons. The small EDVR with the paper's method. Looks painted.", folder=EDVR_FOLDER
+        "For comparisons. The small EDVR with a short variant of the paper's method.", folder=EDVR_FOLDER
     ),
     'ovd-s-pixel': BundledModel(
         'Reduces motion blur in clean video, but can fray edges. A small OVD.', scale=1, folder=OVD_FOLDER

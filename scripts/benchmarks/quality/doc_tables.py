@@ -7,7 +7,7 @@ from statistics import fmean
 from replication_tables import study_table
 from runs import markdown
 from tables import COLUMNS, RATERS, Row, grouped, rating_table, read_csv, score_table
-from tasks import BLENDED, PREVIOUS, VALIDATION
+from tasks import BLENDED, PREVIOUS, START, VALIDATION
 
 RESULTS = Path(__file__).with_name('results')
 _MAIN_SCORES = ('lpips', 'dists', 'psnr', 'tof')
@@ -69,6 +69,9 @@ def doc_table(files: str, view: str | None) -> str:
         return mean_table(rows, 'Vid4', _HEADLINE, _MAIN_SCORES)
     if view == 'ablations':
         return mean_table(rows, VALIDATION, _ABLATIONS, (*_MAIN_SCORES, 'grid', 'chroma_noise', 'color_drift'))
+    if view == 'checkpoints':
+        labels = {row['method']: _checkpoint_label(row['method']) for row in rows}
+        return mean_table(rows, VALIDATION, labels, (*_MAIN_SCORES, 'grid', 'mosaic', 'chroma_noise', 'color_drift'))
     if view == 'deblurring':
         return mean_table(rows, 'REDS', {row['method']: row['method'] for row in rows}, _MAIN_SCORES)
     if view == 'changes':
@@ -79,6 +82,11 @@ def doc_table(files: str, view: str | None) -> str:
     if view == 'tasks':
         rows = [row for file, each in tables.items() for row in _first_set(Path(file).parent.name, each)]
     return score_table([row for each in grouped(rows, 'set').values() for row in each]).replace('± ', '±')
+
+
+def _checkpoint_label(method: str) -> str:
+    """Return the label of the starting model, or of a checkpoint whose name ends with its iteration."""
+    return method if method == START else f'Iteration {int(method.split()[-1]):,}'
 
 
 def _first_set(task: str, rows: Sequence[Row]) -> list[Row]:

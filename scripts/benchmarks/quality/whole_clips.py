@@ -1,4 +1,4 @@
-"""Test the shipped BasicVSR models on all of Vid4 and the REDS4 clip 020, without skipping frames or borders.
+"""Test basicvsr-paper and basicvsr-learned on all of Vid4 and the REDS4 clip 020, without skipping frames or borders.
 
 The models share their propagation, so it is computed once. The command downloads the clips, and
 writes to results/benchmark/whole_clips. Run it again to resume, or to count new answers of raters.
@@ -27,7 +27,7 @@ from dlvr_plugin.core.system import has_usable_gpu
 from dlvr_plugin.data.preparation.build import write_clip
 from dlvr_plugin.evaluation.protocol import Protocol
 from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
-from dlvr_plugin.weights.model_zoo import FINETUNED_MODELS, resolve_weights
+from dlvr_plugin.weights.model_zoo import resolve_weights
 
 SOURCES = DATA / 'whole_clips/sources'
 SETS = {'REDS': ClipSet(SOURCES / 'REDS', rated=(2, 4)), 'Vid4': ClipSet(SOURCES / 'Vid4', rated=(2, 2))}
@@ -98,7 +98,7 @@ def run(args: argparse.Namespace) -> None:
     fetch_weights(TASK.weights, args.mirror)
     fetch_clips(args.mirror)
     rivals = [Model('LPIPS rival', args.rival)] if args.rival else []
-    shipped = [Model(name, resolve_weights(name)) for name in reversed(FINETUNED_MODELS)]
+    shipped = [Model(name, resolve_weights(name)) for name in ('basicvsr-paper', 'basicvsr-learned')]
     WholeClips(TASK, args).report([Model('Official weights', TASK.weights), *rivals, *shipped])
 
 
