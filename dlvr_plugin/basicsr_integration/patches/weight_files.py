@@ -27,6 +27,7 @@ VGGFeatureExtractor = from_basicsr('archs.vgg_arch', 'VGGFeatureExtractor')
 vgg_arch = from_basicsr('archs.vgg_arch')
 
 _SET_AFTER_LOADING = ('mean', 'std')  # buffers of SpyNet
+_LAST_LAYER_OF_VGG19 = 'features.34.weight'
 
 
 @patches(
@@ -73,12 +74,12 @@ def _vgg_from_reader(name: str) -> Iterator[None]:
     def build(*, pretrained: bool) -> nn.Module:
         net: nn.Module = getattr(models, name)(weights=None)
         url = torchvision.models.get_model_weights(name)['IMAGENET1K_V1'].url
-        if Path(path).exists():
-            found = read_file(path, url)
-            if not found.is_published:
-                get_root_logger().warning(f'The {name} weights differ from the published weights: {found.origin}.')
-        else:
+        found = read_file(path, url) if Path(path).exists() else None
+        # BasicSR reads its VGG19 file for every vgg_type, although only VGG19 can load it.
+        if found is None or (_LAST_LAYER_OF_VGG19 in found.weights and _LAST_LAYER_OF_VGG19 not in net.state_dict()):
             found = NamedWeights(read_published(url), url, True)
+        if not found.is_published:
+            get_root_logger().warning(f'The {name} weights differ from the published weights: {found.origin}.')
         features = net.get_submodule('features')  # the classifier is not used
         load_weights(features, found, name, lambda weight: f'features.{weight}')
         return net

@@ -77,12 +77,20 @@ def test_loading_cached_vgg_weights_does_not_execute_pickled_code(tmp_path, monk
     assert vgg_arch.VGG_PRETRAIN_PATH == 'experiments/pretrained_models/vgg19-dcbb9e9d.pth'
 
 
-def test_vgg_loads_cached_weights(tmp_path, monkeypatch):
+@pytest.mark.parametrize('has_vgg19', [False, True])
+def test_vgg16_loads_its_cached_weights_even_beside_a_local_vgg19(tmp_path, monkeypatch, has_vgg19):
     monkeypatch.setenv('TORCH_HOME', str(tmp_path))
     monkeypatch.chdir(tmp_path)
     torch.manual_seed(0)
-    weights = make_layers(cfgs['D']).state_dict(prefix='features.')
-    monkeypatch.setattr(pretrained, 'read_hashed_checkpoint', lambda path, expected: (weights, expected))
+    weights, vgg19 = (make_layers(cfgs[each]).state_dict(prefix='features.') for each in 'DE')
+
+    def read(path, expected=None):
+        return vgg19 if str(path).endswith('vgg19-dcbb9e9d.pth') else weights, expected or 'dcbb9e9d'
+
+    monkeypatch.setattr(pretrained, 'read_hashed_checkpoint', read)
+    if has_vgg19:
+        (tmp_path / vgg_arch.VGG_PRETRAIN_PATH).parent.mkdir(parents=True)
+        (tmp_path / vgg_arch.VGG_PRETRAIN_PATH).touch()
     (tmp_path / 'hub' / 'checkpoints').mkdir(parents=True)
     (tmp_path / 'hub' / 'checkpoints' / 'vgg16-397923af.pth').touch()
     net = vgg_arch.VGGFeatureExtractor(['relu1_2'], vgg_type='vgg16')
