@@ -29,8 +29,13 @@ def sweep(study):
 def test_ablation_table_compares_the_means_over_clips_with_the_paper(tables):
     rows = [row('Pretrained', lpips=0.1, psnr=30), row('Pretrained', clip='b', lpips=0.3, psnr=20)]
     rows += [row('Full method', clip=clip, lpips=0.15, psnr=24.5, tof=0.999, dists=1.1, grid=2) for clip in 'ab']
-    expected = ['Full method', '-25 (-33)', '-0.50 (-0.73)', '+0 (+4)', '+10', '2.00']
+    expected = ['Full method', '-25', '-33', '-0.50', '-0.73', '+0', '+4', '+10', '2.00']
     assert cells(tables.study_table('tables', rows)) == [expected]
+
+
+def test_ablation_table_accepts_other_seeds_and_cases(tables):
+    rows = [row('Pretrained', 1), row('Mine', 1, lpips=0.9), row('Mine', 2, lpips=0.7)]
+    assert cells(tables.study_table('tables', rows))[0][:3] == ['Mine', '-20', '']
 
 
 def test_reading_table_pairs_the_runs_by_seed(tables):
@@ -39,6 +44,16 @@ def test_reading_table_pairs_the_runs_by_seed(tables):
     paper, ours = cells(tables.study_table('readings', [*rows, row('joint')]))
     assert paper == ['The paper', '+19', '+0.44', '+4']
     assert ours[1] == '+20 ± 25'  # of 10%, 20% and 30%: 4.303 * 10 / sqrt(3)
+
+
+def test_full_run_table_uses_the_squared_tof_and_the_ground_truths_color_noise(tables):
+    start = row('start', lpips=0.2, psnr=25, flow_mse=2, chroma_noise_gt=0.5)
+    tuned = row('tuned', lpips=0.15, psnr=24.5, tof=9, flow_mse=2.2, dists=0.9, grid=3, chroma_noise_gt=0.5)
+    rows = [{**each, 'set': name} for name in ('REDS', 'Vid4') for each in (start, tuned)]
+    paper_vid4, ours, paper_reds, _ = cells(tables.full_run_table([rows]))
+    assert ours == ['', 'tuned', '-25', '-0.50', '+10', '-10', '1.00 to 3.00', '2.00']
+    assert paper_vid4[:5] == ['Vid4', 'The paper', '-33', '-0.73', '+4']
+    assert paper_reds[:5] == ['REDS', 'The paper', '-36', '-1.07', '-17']
 
 
 def test_every_row_of_the_paper_is_a_case_of_the_sweep(tables):

@@ -9,6 +9,9 @@ additions  the random shift and AntialiasingLoss, which are not in the paper, on
 
 The command downloads the data and the weights, and caches the propagation features (4 GB). It writes the scores and
 contact sheets to results/benchmark/replication. Run it again to resume.
+
+The two VGG16 cases of the tables use BasicSR's PerceptualLoss, to which --vgg-weights does not apply. To work offline,
+copy torchvision's vgg16-397923af.pth to PyTorch's cache, which is usually ~/.cache/torch/hub/checkpoints.
 """
 
 import argparse

@@ -1,4 +1,4 @@
-"""Formats the scores of replication.py as relative changes, beside the paper's."""
+"""Formats the scores of replication.py and whole_clips_replication.py as relative changes, beside the paper's."""
 
 from collections.abc import Mapping, Sequence
 from statistics import fmean
@@ -35,6 +35,11 @@ PAPER = {
     'Content loss times 100': PaperScores(0.1628, 0.0581, 24.72),
     'Relation loss times 100': PaperScores(0.1611, 0.0576, 24.92),
 }
+# Source: Table 2 of the paper. Each pair is EDVR before and after fine-tuning.
+_PAPER_RUNS = {
+    'Vid4': (PAPER[START], PAPER['Full method']),
+    'REDS': (PaperScores(0.2036, 3.4420, 30.88), PaperScores(0.1302, 2.8532, 29.81)),
+}
 _READINGS = {
     'Separate statistics': ('per_sequence', 'per_sequence, no new fake'),
     'Joint statistics': ('joint', 'joint, no new fake'),
@@ -44,11 +49,15 @@ _ABSOLUTE = ('lpips', 'dists', 'psnr', 'tof', 'grid', 'mosaic', 'chroma_noise', 
 Scores = Mapping[str, float]
 
 
+def _mean_scores(rows: Sequence[Row]) -> Scores:
+    return {key: fmean(float(row[key]) for row in rows) for key in _ABSOLUTE}
+
+
 def means_of(rows: Sequence[Row]) -> dict[str, dict[int, Scores]]:
     """Average the clips of each run, and return the scores by method and seed."""
     methods: dict[str, dict[int, Scores]] = {}
     for (method, seed), clips in grouped(rows, 'method', 'seed').items():
-        methods.setdefault(method, {})[int(seed)] = {key: fmean(float(x[key]) for x in clips) for key in _ABSOLUTE}
+        methods.setdefault(method, {})[int(seed)] = _mean_scores(clips)
     return methods
 
 
@@ -58,19 +67,26 @@ def change(key: str, before: Scores, after: Scores) -> float:
 
 
 def _signed(key: str, before: Scores, after: Scores) -> str:
-    digits = _CHANGES[key][1]
+    digits = 2 if key == 'psnr' else 0
     return f'{round(change(key, before, after), digits) + 0.0:+.{digits}f}'  # adding zero turns -0 into 0
 
 
+def _signed_mean(key: str, pairs: Sequence[tuple[Scores, Scores]]) -> str:
+    mean, *interval = format_mean([change(key, *each) for each in pairs], _CHANGES[key][1]).split(' ', 1)
+    return ' '.join((f'{float(mean) + 0.0:+.{_CHANGES[key][1]}f}', *interval))
+
+
 def ablation_table(rows: Sequence[Row]) -> str:
-    """Format each method's change from the starting model, followed by the paper's change in parentheses."""
-    scores = {method: seeds[0] for method, seeds in means_of(rows).items()}
-    lines = []
-    for method in (each for each in PAPER if each in scores and each != START):
-        ours, papers = (scores[START], scores[method]), (PAPER[START]._asdict(), PAPER[method]._asdict())
-        cells = [f'{_signed(key, *ours)} ({_signed(key, *papers)})' for key in _CHANGES]
-        lines.append([method, *cells, f'{change("dists", *ours):+.0f}', f'{scores[method]["grid"]:.2f}'])
-    return markdown(['Method', *(name for name, _ in _CHANGES.values()), 'DISTS (%) ↓', COLUMNS['grid'][0]], lines)
+    """Format each method's change from the starting model, beside the paper's change. Seeds are averaged."""
+    scores, lines = {method: _mean_scores(each) for (method,), each in grouped(rows, 'method').items()}, []
+    for method in (each for each in scores if each != START):
+        ours, cells = (scores[START], scores[method]), []
+        for key in _CHANGES:
+            papers = _signed(key, PAPER[START]._asdict(), PAPER[method]._asdict()) if method in PAPER else ''
+            cells += [_signed(key, *ours), papers]
+        lines.append([method, *cells, _signed('dists', *ours), f'{scores[method]["grid"]:.2f}'])
+    headings = (each for name, _ in _CHANGES.values() for each in (name, 'Paper'))
+    return markdown(['Method', *headings, 'DISTS (%) ↓', COLUMNS['grid'][0]], lines)
 
 
 def reading_table(rows: Sequence[Row]) -> str:
@@ -80,9 +96,29 @@ def reading_table(rows: Sequence[Row]) -> str:
     for reading, cases in _READINGS.items():
         with_fake, without = (scores.get(each, {}) for each in cases)
         if pairs := [(with_fake[seed], without[seed]) for seed in with_fake if seed in without]:
-            effects = (format_mean([change(key, *each) for each in pairs], _CHANGES[key][1]) for key in _CHANGES)
-            lines.append([reading, *(each if each.startswith('-') else f'+{each}' for each in effects)])
+            lines.append([reading, *(_signed_mean(key, pairs) for key in _CHANGES)])
     return markdown(['Removing the new fake with', *(name for name, _ in _CHANGES.values())], lines)
+
+
+def full_run_table(runs: Sequence[Sequence[Row]]) -> str:
+    """Format the change from the starting model to the fine-tuned one, which are the two methods of each run."""
+    lines = []
+    for name, (before, after) in _PAPER_RUNS.items():
+        lines.append([name, 'The paper', *(_signed(key, before._asdict(), after._asdict()) for key in _CHANGES)])
+        lines[-1] += [''] * 3
+        for rows in runs:
+            # The tests on whole clips store the squared tOF as flow_mse.
+            clips = [{**row, 'tof': row['flow_mse']} for row in rows if row['set'] == name]
+            start, tuned = map(_mean_scores, grouped(clips, 'method').values())
+            true_noise = fmean(float(row['chroma_noise_gt']) for row in clips)
+            others = (
+                _signed('dists', start, tuned),
+                f'{start["grid"]:.2f} to {tuned["grid"]:.2f}',
+                f'{tuned["chroma_noise"] / true_noise:.2f}',
+            )
+            lines.append(['', clips[-1]['method'], *(_signed(key, start, tuned) for key in _CHANGES), *others])
+    headings = ['DISTS (%) ↓', COLUMNS['grid'][0], 'Color noise ratio']
+    return markdown(['Set', 'Run', *(name for name, _ in _CHANGES.values()), *headings], lines)
 
 
 def absolute_table(rows: Sequence[Row]) -> str:
