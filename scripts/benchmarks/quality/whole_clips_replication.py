@@ -15,14 +15,16 @@ from comparison import Comparison
 from downloads import fetch_weights
 from fine_tuning import Model
 from flags import existing_file
+from ratings import rate
 from runs import checkpoints_of, logged_losses
-from tables import csv_bytes
-from tasks import START, VALIDATION, ClipSet
-from whole_clips import TASK, fetch_clips, parse_flags
+from tables import csv_bytes, rating_table
+from tasks import START, TRUTH, VALIDATION, ClipSet
+from whole_clips import TASK, WholeClips, fetch_clips, parse_flags
 
 from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.weights.model_zoo import BASICVSR, resolve_weights
 
@@ -64,6 +66,18 @@ def test(args: argparse.Namespace) -> None:
     comparison.report(models)
 
 
+def rate_against_learned(args: argparse.Namespace) -> None:
+    """Write blind pairs of both methods, and count the answers. whole_clips.py has the learned loss's scores."""
+    fetch_clips(args.mirror)
+    fetch_weights(TASK.weights, args.mirror)
+    crops = WholeClips(TASK, args).crops([Model(name, resolve_weights(name)) for name in ('basicvsr-learned', _MODEL)])
+    del crops[TRUTH]
+    make_folder(out := _OUTPUT / 'basicvsr-learned')
+    answers = rate(crops, _MODEL, out / 'pairs')
+    write_outputs({out / 'ratings.csv': csv_bytes(answers)}, sync=False)
+    print(rating_table(answers) if answers else f'The pairs are in {out / "pairs"}.')
+
+
 if __name__ == '__main__':
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     modes = parser.add_mutually_exclusive_group()
@@ -71,5 +85,7 @@ if __name__ == '__main__':
     modes.add_argument('--edvr', type=existing_file, metavar='FILE', help=text)
     text = "score the checkpoints of BasicVSR's training run on five DAVIS clips, and export its logged losses"
     modes.add_argument('--validate', action='store_true', help=text)
+    modes.add_argument('--learned', action='store_true', help='write only blind pairs, against basicvsr-learned')
     arguments = parse_flags(parser)
-    sys.exit(exit_code_of(lambda: (validate if arguments.validate else test)(arguments)))
+    command = validate if arguments.validate else rate_against_learned if arguments.learned else test
+    sys.exit(exit_code_of(lambda: command(arguments)))
