@@ -1,6 +1,6 @@
-"""Generate clip.webp, an animation of the official BasicVSR and both shipped models.
+"""Generate clip.webp, an animation of the official BasicVSR before and after fine-tuning with each method.
 
-The clip is 020 of REDS4 (Nah et al., CC BY 4.0). Run scripts/benchmarks/quality/whole_clips.py first.
+The clip is 020 of REDS4 (Nah et al., CC BY 4.0). Run scripts/benchmarks/quality/whole_clips_replication.py first.
 """
 
 import argparse
@@ -17,9 +17,9 @@ from dlvr_plugin.weights.model_zoo import resolve_weights
 ROOT = Path(__file__).resolve().parents[2]
 CLIPS, RESTORED = Path('datasets/benchmark/whole_clips/REDS'), Path('results/benchmark/whole_clips/frames/REDS')
 MODELS = {
-    'Official BasicVSR': 'basicvsr-reds',
-    "The paper's method": 'basicvsr-paper',
-    'Our variant': 'basicvsr-learned',
+    'BasicVSR before fine-tuning': 'basicvsr-reds',
+    "With the paper's method": 'basicvsr-replication',
+    'With our learned loss': 'basicvsr-learned',
 }
 FRAMES, REGION = (88, 95), np.s_[64:194, 866:1078]
 

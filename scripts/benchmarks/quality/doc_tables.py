@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from statistics import fmean
 
-from replication_tables import study_table
+from replication_tables import full_run_table, study_table
 from runs import markdown
 from tables import COLUMNS, RATERS, Row, grouped, rating_table, read_csv, score_table
 from tasks import BLENDED, PREVIOUS, START, VALIDATION
@@ -37,20 +37,14 @@ _LOSSES = {
     'Ours': 'Learned loss',
 }
 _HEADLINE = {
-    'edvr-s-pixel': 'Small EDVR before fine-tuning',
-    'edvr-s-joint': "Small EDVR, the paper's method",
-    'edvr-s-learned': 'Small EDVR, the learned loss',
     'basicvsr-reds': 'Official BasicVSR before fine-tuning',
-    'basicvsr-learned': 'BasicVSR, the learned loss',
-    'basicvsr-lpips': 'BasicVSR, an LPIPS loss with our penalties',
+    'basicvsr-replication': "BasicVSR with the paper's method",
+    'basicvsr-learned': 'BasicVSR with the learned loss',
+    'basicvsr-lpips': 'BasicVSR with an LPIPS loss and our penalties',
+    'edvr-s-pixel': 'Small EDVR before fine-tuning',
+    'edvr-s-replication': "Small EDVR with the paper's method",
 }
-_ABLATIONS = {
-    'Starting model': 'edvr-s-pixel',
-    'recipe 5000': 'edvr-s-joint',
-    'recipe_no_relation 5000': 'No relation loss',
-    'recipe_restored_neighbors 5000': 'No new fake',
-    'recipe_antialiased 5000': 'Random shift and AntialiasingLoss',
-}
+_INITIAL_PHASE = 20_000  # iterations of the full runs that leave the generator unchanged
 
 
 def _renamed(row: Row) -> Row:
@@ -67,10 +61,10 @@ def doc_table(files: str, view: str | None) -> str:
         return study_table(Path(files).stem, rows)
     if view == 'headline':
         return mean_table(rows, 'Vid4', _HEADLINE, _MAIN_SCORES)
-    if view == 'ablations':
-        return mean_table(rows, VALIDATION, _ABLATIONS, (*_MAIN_SCORES, 'grid', 'chroma_noise', 'color_drift'))
+    if view == 'full_runs':
+        return full_run_table(list(tables.values()))
     if view == 'checkpoints':
-        labels = {row['method']: _checkpoint_label(row['method']) for row in rows}
+        labels = _checkpoint_labels(rows)
         return mean_table(rows, VALIDATION, labels, (*_MAIN_SCORES, 'grid', 'mosaic', 'chroma_noise', 'color_drift'))
     if view == 'deblurring':
         return mean_table(rows, 'REDS', {row['method']: row['method'] for row in rows}, _MAIN_SCORES)
@@ -84,9 +78,10 @@ def doc_table(files: str, view: str | None) -> str:
     return score_table([row for each in grouped(rows, 'set').values() for row in each]).replace('± ', '±')
 
 
-def _checkpoint_label(method: str) -> str:
-    """Return the label of the starting model, or of a checkpoint whose name ends with its iteration."""
-    return method if method == START else f'Iteration {int(method.split()[-1]):,}'
+def _checkpoint_labels(rows: Sequence[Row]) -> dict[str, str]:
+    """Label the starting model, and the checkpoints of the alternating phase, whose names end with their iteration."""
+    iterations = {row['method']: int(row['method'].split()[-1]) for row in rows if row['method'] != START}
+    return {START: START} | {name: f'Iteration {i:,}' for name, i in iterations.items() if i > _INITIAL_PHASE}
 
 
 def _first_set(task: str, rows: Sequence[Row]) -> list[Row]:

@@ -10,7 +10,7 @@ recipe_t:
   changes: [manual_seed=1, val=~, 'logger:keep_last=2']
 recipe: &recipe {file: train_EDVR_S_paper_recipe.yml, t: recipe_t, iterations: 30000, score_every: 5000}
 
-# Two rows of the paper's Table 4.
+# Two rows of the paper's Table 4. They share T's own phase, so replication.py is the fairer test of these rows.
 recipe_no_relation:
   {<<: *recipe, iterations: 5000, changes: ['train:discriminative_opt:relation_weight=0']}
 recipe_restored_neighbors:
