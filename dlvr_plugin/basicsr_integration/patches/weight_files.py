@@ -27,7 +27,6 @@ VGGFeatureExtractor = from_basicsr('archs.vgg_arch', 'VGGFeatureExtractor')
 vgg_arch = from_basicsr('archs.vgg_arch')
 
 _SET_AFTER_LOADING = ('mean', 'std')  # buffers of SpyNet
-_LAST_LAYER_OF_VGG19 = 'features.34.weight'
 
 
 @patches(
@@ -66,6 +65,11 @@ def _load_vgg_by_reader(original: Function, self: nn.Module, *args: Any, **kwarg
         original(*bound.args, **bound.kwargs)
 
 
+def _is_vgg19(found: NamedWeights) -> bool:
+    """Return whether the weights have VGG19's last convolution, and no batch norm after the first one."""
+    return 'features.34.weight' in found.weights and 'features.1.weight' not in found.weights
+
+
 @contextmanager
 def _vgg_from_reader(name: str) -> Iterator[None]:
     """Patch ``vgg_arch`` to load VGG weights safely, from BasicSR's local file if present or else from torchvision."""
@@ -76,7 +80,7 @@ def _vgg_from_reader(name: str) -> Iterator[None]:
         url = torchvision.models.get_model_weights(name)['IMAGENET1K_V1'].url
         found = read_file(path, url) if Path(path).exists() else None
         # BasicSR reads its VGG19 file for every vgg_type, although only VGG19 can load it.
-        if found is None or (_LAST_LAYER_OF_VGG19 in found.weights and _LAST_LAYER_OF_VGG19 not in net.state_dict()):
+        if found is None or (name != 'vgg19' and _is_vgg19(found)):
             found = NamedWeights(read_published(url), url, True)
         if not found.is_published:
             get_root_logger().warning(f'The {name} weights differ from the published weights: {found.origin}.')

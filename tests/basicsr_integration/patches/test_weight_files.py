@@ -77,12 +77,15 @@ def test_loading_cached_vgg_weights_does_not_execute_pickled_code(tmp_path, monk
     assert vgg_arch.VGG_PRETRAIN_PATH == 'experiments/pretrained_models/vgg19-dcbb9e9d.pth'
 
 
-@pytest.mark.parametrize('has_vgg19', [False, True])
-def test_vgg16_loads_its_cached_weights_even_beside_a_local_vgg19(tmp_path, monkeypatch, has_vgg19):
+@pytest.mark.parametrize(
+    ('file', 'has_vgg19'), [('vgg16-397923af', False), ('vgg16-397923af', True), ('vgg16_bn-6c64b313', True)]
+)
+def test_vgg16_loads_its_cached_weights_even_beside_a_local_vgg19(tmp_path, monkeypatch, file, has_vgg19):
     monkeypatch.setenv('TORCH_HOME', str(tmp_path))
     monkeypatch.chdir(tmp_path)
     torch.manual_seed(0)
-    weights, vgg19 = (make_layers(cfgs[each]).state_dict(prefix='features.') for each in 'DE')
+    weights = make_layers(cfgs['D'], batch_norm='_bn' in file).state_dict(prefix='features.')
+    vgg19 = make_layers(cfgs['E']).state_dict(prefix='features.')
 
     def read(path, expected=None):
         return vgg19 if str(path).endswith('vgg19-dcbb9e9d.pth') else weights, expected or 'dcbb9e9d'
@@ -92,9 +95,9 @@ def test_vgg16_loads_its_cached_weights_even_beside_a_local_vgg19(tmp_path, monk
         (tmp_path / vgg_arch.VGG_PRETRAIN_PATH).parent.mkdir(parents=True)
         (tmp_path / vgg_arch.VGG_PRETRAIN_PATH).touch()
     (tmp_path / 'hub' / 'checkpoints').mkdir(parents=True)
-    (tmp_path / 'hub' / 'checkpoints' / 'vgg16-397923af.pth').touch()
-    net = vgg_arch.VGGFeatureExtractor(['relu1_2'], vgg_type='vgg16')
-    assert torch.equal(net.vgg_net.conv1_2.weight, weights['features.2.weight'])
+    (tmp_path / 'hub' / 'checkpoints' / f'{file}.pth').touch()
+    net = vgg_arch.VGGFeatureExtractor(['relu1_2'], vgg_type=file.split('-')[0])
+    assert torch.equal(net.vgg_net.conv1_1.weight, weights['features.0.weight'])
 
 
 @pytest.mark.extended
