@@ -51,9 +51,24 @@ def test_full_run_table_uses_the_squared_tof_and_the_ground_truths_color_noise(t
     tuned = row('tuned', lpips=0.15, psnr=24.5, tof=9, flow_mse=2.2, dists=0.9, grid=3, chroma_noise_gt=0.5)
     rows = [{**each, 'set': name} for name in ('REDS', 'Vid4') for each in (start, tuned)]
     paper_vid4, ours, paper_reds, _ = cells(tables.full_run_table([rows]))
-    assert ours == ['', 'tuned', '-25', '-0.50', '+10', '-10', '1.00 to 3.00', '2.00']
+    assert ours == ['', 'tuned', '-25', '-0.50', '+10', '-10', 'from 1.00 to 3.00', '2.00']
     assert paper_vid4[:5] == ['Vid4', 'The paper', '-33', '-0.73', '+4']
     assert paper_reds[:5] == ['REDS', 'The paper', '-36', '-1.07', '-17']
+
+
+def test_full_run_table_does_not_average_opposite_errors_in_color_noise(tables):
+    rows = [
+        row(method, clip=clip, set=name, flow_mse=1, chroma_noise=2, chroma_noise_gt=truth)
+        for name in ('REDS', 'Vid4')
+        for method in ('start', 'tuned')
+        for clip, truth in (('a', 1), ('b', 3))
+    ]
+    assert cells(tables.full_run_table([rows]))[1][-1] == '0.67 to 2.00'
+
+
+def test_reading_table_leaves_an_undefined_score_empty(tables):
+    rows = [row('joint'), row('joint, no new fake', lpips=1.1, tof='nan')]
+    assert cells(tables.study_table('readings', rows))[1] == ['Joint statistics', '+10', '+0.00', '']
 
 
 def test_every_row_of_the_paper_is_a_case_of_the_sweep(tables):
@@ -61,8 +76,13 @@ def test_every_row_of_the_paper_is_a_case_of_the_sweep(tables):
 
 
 def test_all_studies_share_one_schedule_and_train_their_own_t():
-    first, *others = sweeps = [sweep(each) for each in ('settings', 'tables', 'readings', 'additions')]
-    assert all((each['base'], each['options']) == (first['base'], first['options']) for each in others)
+    sweeps = [sweep(each) for each in ('settings', 'tables', 'readings', 'additions')]
+    first, tables, readings, additions = sweeps
+    assert all(each['base'] == first['base'] for each in sweeps)
+    assert additions['options'] == first['options']
+    assert (
+        tables['options'] == readings['options'] == first['options'] | {'datasets.train.gt_size': 64, 'train.amp': None}
+    )
     assert 'pretrain_network_t' not in str(sweeps) + (REPOSITORY / first['base']).read_text(encoding='utf-8')
 
 

@@ -73,7 +73,7 @@ def _signed(key: str, before: Scores, after: Scores) -> str:
 
 def _signed_mean(key: str, pairs: Sequence[tuple[Scores, Scores]]) -> str:
     mean, *interval = format_mean([change(key, *each) for each in pairs], _CHANGES[key][1]).split(' ', 1)
-    return ' '.join((f'{float(mean) + 0.0:+.{_CHANGES[key][1]}f}', *interval))
+    return ' '.join((f'{float(mean) + 0.0:+.{_CHANGES[key][1]}f}', *interval)) if mean else ''
 
 
 def ablation_table(rows: Sequence[Row]) -> str:
@@ -101,7 +101,10 @@ def reading_table(rows: Sequence[Row]) -> str:
 
 
 def full_run_table(runs: Sequence[Sequence[Row]]) -> str:
-    """Format the change from the starting model to the fine-tuned one, which are the two methods of each run."""
+    """Format the change from the starting model to the fine-tuned one, which are the two methods of each run.
+
+    The color noise ratio is a range over the clips, because too much noise in one clip cancels too little in another.
+    """
     lines = []
     for name, (before, after) in _PAPER_RUNS.items():
         lines.append([name, 'The paper', *(_signed(key, before._asdict(), after._asdict()) for key in _CHANGES)])
@@ -109,12 +112,13 @@ def full_run_table(runs: Sequence[Sequence[Row]]) -> str:
         for rows in runs:
             # The tests on whole clips store the squared tOF as flow_mse.
             clips = [{**row, 'tof': row['flow_mse']} for row in rows if row['set'] == name]
-            start, tuned = map(_mean_scores, grouped(clips, 'method').values())
-            true_noise = fmean(float(row['chroma_noise_gt']) for row in clips)
+            start_clips, tuned_clips = grouped(clips, 'method').values()
+            start, tuned = _mean_scores(start_clips), _mean_scores(tuned_clips)
+            ratios = sorted(float(row['chroma_noise']) / float(row['chroma_noise_gt']) for row in tuned_clips)
             others = (
                 _signed('dists', start, tuned),
-                f'{start["grid"]:.2f} to {tuned["grid"]:.2f}',
-                f'{tuned["chroma_noise"] / true_noise:.2f}',
+                f'from {start["grid"]:.2f} to {tuned["grid"]:.2f}',
+                f'{ratios[0]:.2f}' + (f' to {ratios[-1]:.2f}' if len(ratios) > 1 else ''),
             )
             lines.append(['', clips[-1]['method'], *(_signed(key, start, tuned) for key in _CHANGES), *others])
     headings = ['DISTS (%) ↓', COLUMNS['grid'][0], 'Color noise ratio']
