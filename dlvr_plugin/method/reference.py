@@ -10,7 +10,7 @@ truth, and never sees T's verdict. Start from a G that was trained with a pixel 
     optimizer_g = torch.optim.Adam(net_g.parameters(), lr=1e-5, betas=(0.9, 0.99))
     optimizer_t = torch.optim.Adam(net_t.parameters(), lr=1e-5, betas=(0.9, 0.99))
     for iteration, (lq, gt) in zip(range(130_000), batches):  # the paper's ground-truth crops have 128x128 pixels
-        if iteration < 100_000:  # T's own phase
+        if iteration < 100_000:  # the initial phase of T
             with torch.no_grad():
                 restored = net_g(lq)
             update_t(net_t, optimizer_t, restored, gt)

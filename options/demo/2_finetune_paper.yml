@@ -56,7 +56,7 @@ network_t:
 
 path:
   pretrain_network_g: experiments/demo_1_pretrain/models/net_g_latest.pth
-  pretrain_network_t: dlvr_plugin/losses/bundled_t.safetensors  # saves most of T's own phase
+  pretrain_network_t: dlvr_plugin/losses/bundled_t.safetensors  # saves most of T's initial phase
   strict_load_g: true
   resume_state: ~
 

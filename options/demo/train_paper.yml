@@ -52,7 +52,7 @@ network_t:
 
 path:
   pretrain_network_g: edvr-s-pixel
-  pretrain_network_t: dlvr_plugin/losses/bundled_t.safetensors  # saves most of T's own phase
+  pretrain_network_t: dlvr_plugin/losses/bundled_t.safetensors  # saves most of T's initial phase
 
 train:
   freeze_g: all_but_reconstruction  # skips the slow backward pass of the alignment

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
 # Train the reconstruction layers of basicvsr-replication with the paper's losses and learning rate, on cached features.
-# Differences from the paper: the crops have 80 pixels instead of 128, and T's own phase has 20,000 iterations
+# Differences from the paper: the crops have 80 pixels instead of 128, and T's initial phase has 20,000 iterations
 # instead of 100,000.
 # Run it with: python scripts/bundled_model/train_basicvsr.py basicvsr-replication
 name: train_BasicVSR_zoo_replication

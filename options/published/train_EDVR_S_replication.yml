@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../schema.json
 # Fine-tune all layers of edvr-s-pixel with the loss and optimizer settings of the paper, as in
 # options/train/EDVR/train_EDVR_M_x4_SR_REDS4_DiscriminativeSpace.yml. The generator and the dataset are smaller, the
-# crops have 64 pixels instead of 128, and T's own phase has 20,000 iterations instead of 100,000.
+# crops have 64 pixels instead of 128, and T's initial phase has 20,000 iterations instead of 100,000.
 # Run it with: python scripts/bundled_model/edvr_s/paper_losses.py replication
 name: train_EDVR_S_replication
 model_type: DiscriminativeSpaceModel

@@ -20,7 +20,7 @@ MODELS = {
     'Blur': 'edvr-s-pixel',
     'Strokes': 'edvr-s-paper',
     'Mosaic': 'edvr-s-learned',
-    'Grid': 'experiments/replication/models/net_g_25000.pth',  # the grid is strongest early in the run
+    'Grid, in orange and teal': 'experiments/replication/models/net_g_25000.pth',  # strongest early in the run
 }
 COLORED_GRID = Path(__file__).with_name('edvr_s_joint.webp')
 
@@ -39,7 +39,7 @@ def main() -> None:
     truth = read_truth()
     columns = {'Ground truth': column_of(truth, truth)}
     columns |= {title: column_of(restored(model, truth), truth) for title, model in MODELS.items()}
-    columns['Colored grid'] = read_animation(COLORED_GRID)[: len(columns['Blur'])]
+    columns['Grid, in pink and green'] = read_animation(COLORED_GRID)[: len(columns['Blur'])]
     panels = [foliage(title, each) for title, each in columns.items()]
     picture = np.vstack((line_up(panels[:3]), line_up(panels[3:])))
     cv2.imwrite(str(FIGURES / 'artifacts.webp'), picture)  # lossless, because compression would blur the patterns

@@ -3,7 +3,7 @@
 # Differences: REDS4 replaces the paper's test set, val_sharp, on which the official weights were trained.
 # Download the weights first: dlvr models --download edvr-l-deblur
 # This file has run only for a few iterations, with random weights and a small stand-in for the data.
-# In 4x super-resolution, these losses draw a gray grid and strokes, with a slight color cast (docs/results.md).
+# In 4x super-resolution, these losses add a fine grid and strokes, with a slight color cast (docs/results.md).
 name: train_EDVR_L_deblur_REDS4_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel

@@ -2,7 +2,7 @@
 # Fine-tune BasicSR's official EDVR-M (x4) with the paper's settings (section 4.1). scripts/reproduce_paper.py runs it.
 # Differences: REDS4 replaces the paper's test set, val_sharp, and the paper probably uses the larger EDVR-L.
 # This file has not been run at full size. docs/results.md compares smaller runs with the paper.
-# In 4x super-resolution, these losses draw a gray grid and strokes, with a slight color cast (docs/results.md).
+# In 4x super-resolution, these losses add a fine grid and strokes, with a slight color cast (docs/results.md).
 name: train_EDVR_M_x4_SR_REDS4_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel
