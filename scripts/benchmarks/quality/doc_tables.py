@@ -67,7 +67,7 @@ def doc_table(files: str, view: str | None) -> str:
         labels = _checkpoint_labels(rows)
         return mean_table(rows, VALIDATION, labels, (*_MAIN_SCORES, 'grid', 'mosaic', 'chroma_noise', 'color_drift'))
     if view == 'deblurring':
-        return mean_table(rows, 'REDS', {row['method']: row['method'] for row in rows}, _MAIN_SCORES)
+        return mean_table(rows, 'REDS', {row['method']: row['method'] for row in rows}, (*_MAIN_SCORES, 'grid'))
     if view == 'changes':
         return change_table(list(tables.values()))
     if files.endswith('ratings.csv'):
