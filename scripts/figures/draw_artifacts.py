@@ -1,6 +1,7 @@
-"""Generate artifacts.webp, the glossary's picture of the artifacts, with the foliage of draw_details.py.
+"""Generate artifacts.webp, the glossary's picture of the artifacts, with the foliage and the text of draw_details.py.
 
-One panel needs a checkpoint of scripts/bundled_model/edvr_s/paper_losses.py replication.
+The two grids come from checkpoints that were not kept, so files in this folder preserve their crops.
+edvr_s_replication_grid.png is from net_g_25000.pth of scripts/bundled_model/edvr_s/paper_losses.py replication.
 """
 
 import argparse
@@ -10,38 +11,60 @@ from pathlib import Path
 import cv2
 import numpy as np
 from animation import below_label, read_animation
-from draw_details import FIGURES, REGIONS, column_of, read_truth, restored
+from draw_details import FIGURES, REGIONS, read_truth, restored
 
 from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.clips.images import line_up
 from dlvr_plugin.core.command import exit_code_of
 
-MODELS = {
-    'Blur': 'edvr-s-pixel',
-    'Strokes': 'edvr-s-paper',
-    'Mosaic': 'edvr-s-learned',
-    'Grid, in orange and teal': 'experiments/replication/models/net_g_25000.pth',  # strongest early in the run
-}
-COLORED_GRID = Path(__file__).with_name('edvr_s_joint.webp')
+FOLIAGE, TEXT = REGIONS[0], np.s_[65:145, 64:146]
+GRAIN, CAST = 6, (0, 0, 10)  # in 8-bit levels and BGR. Both are simulated, because those of our runs are hard to see.
 
 
-def foliage(title: str, column: np.ndarray) -> np.ndarray:
-    """Return the first region of a column's middle frame at 400% zoom, below a label."""
-    rows = REGIONS[0][0]
-    crop = column[len(column) // 2, : 2 * (rows.stop - rows.start)]
-    return below_label(title, crop.repeat(2, 0).repeat(2, 1)[None])[0]
+def magnified(crop: np.ndarray, zoom: int = 4) -> np.ndarray:
+    """Repeat each pixel, and round the values to 8 bits."""
+    return crop.round().clip(0, 255).astype(np.uint8).repeat(zoom, 0).repeat(zoom, 1)
+
+
+def preserved_grids() -> dict[str, np.ndarray]:
+    """Return the panels of the foliage with each of the two grids."""
+    orange = magnified(cv2.imread(str(Path(__file__).with_name('edvr_s_replication_grid.png'))))
+    columns = read_animation(Path(__file__).with_name('edvr_s_joint.webp'))  # at 200% zoom, with the foliage on top
+    pink = magnified(columns[len(columns) // 2], 2)[: len(orange)]
+    return {'Grid, in orange and teal': orange, 'Grid, in pink and green': pink}
+
+
+def labelled_row(panels: dict[str, np.ndarray]) -> np.ndarray:
+    """Put panels side by side, below their titles."""
+    return line_up([below_label(title, panel[None])[0] for title, panel in panels.items()])
 
 
 def main() -> None:
     """Write the picture to docs/images."""
     argparse.ArgumentParser(description=__doc__).parse_args()
     apply_patches()
-    truth = read_truth()
-    columns = {'Ground truth': column_of(truth, truth)}
-    columns |= {title: column_of(restored(model, truth), truth) for title, model in MODELS.items()}
-    columns['Grid, in pink and green'] = read_animation(COLORED_GRID)[: len(columns['Blur'])]
-    panels = [foliage(title, each) for title, each in columns.items()]
-    picture = np.vstack((line_up(panels[:3]), line_up(panels[3:])))
+    clip = read_truth()
+    middle = len(clip) // 2
+
+    def panel(model: str, region: tuple[slice, slice]) -> np.ndarray:
+        return magnified(restored(model, clip)[middle][region])
+
+    foliage, text = clip[middle][FOLIAGE], clip[middle][TEXT].astype(float)
+    first_row = {
+        'Ground truth': magnified(foliage),
+        'Blur': panel('edvr-s-pixel', FOLIAGE),
+        'Strokes': panel('edvr-s-paper', FOLIAGE),
+    }
+    second_row = {'Mosaic': panel('edvr-s-learned', FOLIAGE), **preserved_grids()}
+    third_row = {
+        'Ground truth': magnified(text),
+        'Colored fringes': panel('phone', TEXT),
+        'Grain, simulated': magnified(text + np.random.default_rng(0).normal(0, GRAIN, (*text.shape[:2], 1))),
+        'Color cast, simulated': magnified(text + CAST),
+    }
+    rows = [labelled_row(panels) for panels in (first_row, second_row, third_row)]
+    width = max(row.shape[1] for row in rows)
+    picture = np.vstack([np.pad(row, ((0, 0), (0, width - row.shape[1]), (0, 0)), constant_values=255) for row in rows])
     cv2.imwrite(str(FIGURES / 'artifacts.webp'), picture)  # lossless, because compression would blur the patterns
 
 
