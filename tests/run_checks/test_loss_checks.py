@@ -64,6 +64,19 @@ def test_drowned_loss_causes_one_warning(changes, parts):
 
 
 @pytest.mark.parametrize(
+    ('pixel', 'perceptual', 'weight'),
+    [
+        ('HuberLoss', 'DiscriminativeSpaceLoss', 50),
+        ('HuberLoss', 'LearnedPerceptualLoss', 1),
+        ('L1Loss', 'DiscriminativeSpaceLoss', 1),
+    ],
+)
+def test_warning_advises_the_pixel_weight_of_the_mixing_guide(pixel, perceptual, weight):
+    (warning,) = warnings_of({PIXEL: {**SUM, 'type': pixel}, PERCEPTUAL: {'type': perceptual}})
+    assert warning.endswith(f'a loss_weight of about {weight}.')
+
+
+@pytest.mark.parametrize(
     'changes',
     [
         {PIXEL: SUM},
