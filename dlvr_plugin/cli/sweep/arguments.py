@@ -32,7 +32,7 @@ def check_case(sweep: Sweep, name: str, argument: str) -> str:
     if name not in cases:
         raise InvalidValueError(
             f'{argument}: sweep {sweep.name} has no case {name!r}. Available cases: '
-            f'{", ".join(case.title for case in sweep.cases)}.{nearest(name, cases)}'
+            f'{", ".join(repr(case.title) for case in sweep.cases)}.{nearest(name, cases)}'
         )
     return cases[name].title
 

@@ -142,7 +142,7 @@ def _choose(plan: 'Plan', names: Sequence[str] | None) -> 'list[tuple[Case, Run]
     known = plan.sweep.named_cases
     for name in names:
         if name not in known:
-            hint = nearest(name, known) or f' Available cases: {", ".join(known)}.'
+            hint = nearest(name, known) or f' Available cases: {", ".join(map(repr, known))}.'
             raise InvalidValueError(f'--only: unknown case {name!r}.{hint}')
     wanted = {run.name for name in names for run in known[name].runs.values()}
     for _, run in reversed(runs):
