@@ -73,11 +73,19 @@ def test_full_run_table_does_not_average_opposite_errors_in_color_noise(tables):
 
 def test_reading_table_leaves_an_undefined_score_empty(tables):
     rows = [row('joint'), row('joint, no new fake', lpips=1.1, tof='nan')]
-    assert cells(tables.study_table('readings', rows))[1] == ['Joint statistics', '+10', '+0.00', '']
+    assert cells(tables.study_table('readings', rows))[1] == ['joint', '+10', '+0.00', '']
 
 
 def test_every_row_of_the_paper_is_a_case_of_the_sweep(tables):
     assert list(sweep('tables')['cases']) == list(tables.PAPER)
+
+
+def test_unknown_case_is_rejected_with_the_quoted_names_of_the_study(monkeypatch):
+    monkeypatch.chdir(REPOSITORY)
+    check_cases = import_script('replication').check_cases
+    check_cases('readings', ['joint', 'joint, no new fake'])
+    with pytest.raises(ValueError, match="unknown case 'no new fake'.*'joint', 'joint, no new fake'"):
+        check_cases('readings', ['joint', 'no new fake'])
 
 
 def test_all_studies_share_one_schedule_and_train_their_own_t():

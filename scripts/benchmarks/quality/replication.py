@@ -17,15 +17,16 @@ copy torchvision's vgg16-397923af.pth to PyTorch's cache, which is usually ~/.ca
 import argparse
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import numpy as np
+import yaml
 from artifacts import phase_variation
 from cache_basicvsr import cache_clips
 from color_scores import color_scores
 from flags import positive
-from replication_tables import study_table
+from replication_tables import absolute_table, study_table
 from sheets import SIZE, contact_sheet, grid_corners
 from tables import Row, csv_bytes
 from tasks import TRUTH
@@ -34,6 +35,7 @@ from whole_clips import SETS, TASK, fetch_clips, parse_flags
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.clips.images import image_bytes
 from dlvr_plugin.core.command import exit_code_of
+from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.progress_bar import progress_bar
@@ -54,6 +56,18 @@ _VID4_CACHE = Path('datasets/basicvsr_zoo/Vid4_cache')
 _OUTPUT = Path('results/benchmark/replication')
 
 
+def _sweep_file(study: str) -> Path:
+    return Path(f'options/sweep/replication_{study}.yml')
+
+
+def check_cases(study: str, names: Sequence[str]) -> None:
+    """Reject an unknown case before the downloads and the caching, which take minutes."""
+    known = yaml.safe_load(_sweep_file(study).read_bytes())['cases']
+    for name in names:
+        if name not in known:
+            raise InvalidValueError(f'--only: unknown case {name!r}. Available cases: {", ".join(map(repr, known))}.')
+
+
 def run_sweep(study: str, args: argparse.Namespace) -> SweepResults:
     """Prepare the data of a study, and train and test its unfinished runs."""
     prepare_training(args.mirror)
@@ -62,7 +76,7 @@ def run_sweep(study: str, args: argparse.Namespace) -> SweepResults:
         cache_clips(fetch_model(BASICVSR), SETS['Vid4'].source, _VID4_CACHE)
     else:
         prepare_validation(args.mirror)
-    command = ['sweep', 'run', f'options/sweep/replication_{study}.yml', '--jobs', str(args.jobs)]
+    command = ['sweep', 'run', str(_sweep_file(study)), '--jobs', str(args.jobs)]
     if args.only:
         command += ['--only', *args.only]
     if study in _REUSED and Path('sweeps', _REUSED[study]).exists():
@@ -113,11 +127,15 @@ def report(study: str, results: SweepResults, dists: DistsDistance) -> None:
         files[file] = image_bytes(file, contact_sheet(crops, [clip]))
     make_folder(_OUTPUT)
     write_outputs(files, sync=False)
+    if study == 'readings':  # its own table shows only differences between runs
+        print(f'\n{absolute_table(rows)}')
     print(f'\n{study_table(study, rows)}\nLook at the contact sheets in {_OUTPUT}.')
 
 
 def run(args: argparse.Namespace) -> None:
     """Run the selected studies, and report their results."""
+    if args.only:
+        check_cases(args.study, args.only)
     dists = METRICS['dists'].weights.load(weights=args.vgg_weights, device=args.device)
     for study in STUDIES if args.study == 'all' else [args.study]:
         report(study, run_sweep(study, args), dists)

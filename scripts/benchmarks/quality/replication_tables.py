@@ -41,10 +41,7 @@ _PAPER_RUNS = {
     'Vid4': (PAPER[START], PAPER['Full method']),
     'REDS': (PaperScores(0.2036, 3.4420, 30.88), PaperScores(0.1302, 2.8532, 29.81)),
 }
-_READINGS = {
-    'Separate statistics': ('per_sequence', 'per_sequence, no new fake'),
-    'Joint statistics': ('joint', 'joint, no new fake'),
-}
+_READINGS = ('per_sequence', 'joint')
 _CHANGES = {'lpips': ('LPIPS (%) ↓', 0), 'psnr': ('PSNR (dB) ↑', 2), 'tof': ('Squared tOF (%) ↓', 0)}
 _ARTIFACTS = ('grid', 'mosaic')
 _ABSOLUTE = ('lpips', 'dists', 'psnr', 'tof', 'grid', 'mosaic', 'chroma_noise', 'color_drift')
@@ -96,8 +93,8 @@ def reading_table(rows: Sequence[Row]) -> str:
     """Format the effect of removing the new fake, paired by seed, with 95% Student intervals over the seeds."""
     scores, papers = means_of(rows), (PAPER['Full method']._asdict(), PAPER['No new fake']._asdict())
     lines = [['The paper', *(_signed(key, *papers) for key in _CHANGES)]]
-    for reading, cases in _READINGS.items():
-        with_fake, without = (scores.get(each, {}) for each in cases)
+    for reading in _READINGS:
+        with_fake, without = scores.get(reading, {}), scores.get(f'{reading}, no new fake', {})
         if pairs := [(with_fake[seed], without[seed]) for seed in with_fake if seed in without]:
             lines.append([reading, *(_signed_mean(key, pairs) for key in _CHANGES)])
     return markdown(['Effect of removing the new fake', *(name for name, _ in _CHANGES.values())], lines)
