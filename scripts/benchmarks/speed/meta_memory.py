@@ -1,4 +1,4 @@
-"""Count the peak of the live tensors of the learned loss and of the largest recipes on the meta device.
+"""Count the peak of the live tensors of the learned loss and of the largest option files on the meta device.
 
 This needs no GPU. It excludes cuDNN's workspace and the overhead of the allocator.
 """
@@ -24,6 +24,8 @@ from dlvr_plugin.basicsr_integration.patches import speedups
 from dlvr_plugin.training.freezing import freeze_generator
 
 OPTIONS = Path(__file__).parents[3] / 'options/train'
+DEBLURRING = 'EDVR/train_EDVR_L_deblur_REDS4_DiscriminativeSpace.yml'  # the file for DVD has the same sizes
+RECURRENT = 'BasicVSR/train_BasicVSR_x4_SR_REDS_DiscriminativeSpace.yml'
 empty = partial(torch.empty, device='meta')
 
 
@@ -71,9 +73,11 @@ def run_basicvsr(name: str, *, validates: bool) -> None:
         step(net(empty(data['batch_size_per_gpu'], data['num_frame'], 3, *[data['gt_size'] // 4] * 2)))
 
 
-def run_edvr_deblurring(*, validates: bool) -> None:
-    """Take two alternating steps of the paper's method, and optionally restore a 720p frame. DVD has the same sizes."""
-    opt = yaml.safe_load((OPTIONS / 'EDVR/train_EDVR_L_deblur_REDS4_DiscriminativeSpace.yml').read_bytes())
+def run_papers_method(file: str, bn_statistics: str = 'per_sequence', *, validates: bool = False) -> None:
+    """Take two alternating steps with an option file, and optionally deblur a 720p frame."""
+    opt = yaml.safe_load((OPTIONS / file).read_bytes())
+    opt['train']['discriminative_opt']['bn_statistics'] = bn_statistics
+    opt['network_g'].pop('spynet_path', None)  # the weights' values do not matter
     for name in ('optim_g', 'optim_t'):
         opt['train'][name]['foreach'] = True  # the meta device has no fused Adam, which needs less memory
     apply_patches()
@@ -81,11 +85,13 @@ def run_edvr_deblurring(*, validates: bool) -> None:
     model = build_model(copy.deepcopy(opt) | {'is_train': True, 'dist': False, 'num_gpu': 0, 'path': {}})
     model.device, model.opt['train'], data = torch.device('meta'), opt['train'], opt['datasets']['train']
     model.net_g.to('meta')
+    vars(model.net_g)['check_if_mirror_extended'] = lambda clip: None  # BasicVSR's method reads values
     model.net_t.to('meta')
     model.setup_optimizers()
-    shape = data['batch_size_per_gpu'], data['num_frame'], 3, data['gt_size'], data['gt_size']
+    frames = data['batch_size_per_gpu'], data['num_frame'], 3
+    sizes = {'lq': data['gt_size'] // opt['scale'], 'gt': data['gt_size']}
     for _ in range(2):  # the second step also holds Adam's moments
-        model.feed_data({'lq': empty(shape), 'gt': empty(shape)})
+        model.feed_data({key: empty(*frames, size, size) for key, size in sizes.items()})
         model.optimize_parameters(opt['train']['total_iter'])
     if validates:
         with torch.no_grad():
@@ -105,5 +111,7 @@ if __name__ == '__main__':
     for name in ('BasicVSR', 'BasicVSRPP'):
         report(f'{name}, training', partial(run_basicvsr, name, validates=False))
         report(f'{name}, validation', partial(run_basicvsr, name, validates=True))
-    report('EDVR-L deblurring, training', partial(run_edvr_deblurring, validates=False))
-    report('EDVR-L deblurring, validation', partial(run_edvr_deblurring, validates=True))
+    report('EDVR-L deblurring, training', partial(run_papers_method, DEBLURRING))
+    report('EDVR-L deblurring, validation', partial(run_papers_method, DEBLURRING, validates=True))
+    for name in ('per_sequence', 'joint'):
+        report(f"BasicVSR with the paper's method and {name}, training", partial(run_papers_method, RECURRENT, name))
