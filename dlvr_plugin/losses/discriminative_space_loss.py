@@ -32,7 +32,7 @@ _BUNDLED_NETWORK = {'type': 'LossNetT', 'num_feat_classifier': CLASSIFIER_CHANNE
 _NETWORKS = {'LossNetT': LossNetT, 'TextureNetT': TextureNetT}  # these work without BasicSR
 _USE_NET_T = 'Use the net_t_*.pth of a DiscriminativeSpaceModel run, or remove path to use the bundled T.'
 _DEFAULTS_ADVICE = (
-    'uses its defaults: loss_weight 1, random_shift 0 and layers [1, 2, 3, 4] of the bundled T. They can draw cracks '
+    'uses its defaults: loss_weight 1, random_shift 0 and layers [1, 2, 3, 4] of the bundled T. They can cause strokes '
     'or a grid. The measured settings are random_shift: 16, HuberLoss with loss_weight: 50, and 2000 iterations at a '
     'learning rate of 1e-5 (docs/mix.md).'
 )

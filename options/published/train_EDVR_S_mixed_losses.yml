@@ -61,7 +61,7 @@ train:
 
   pixel_opt:
     type: HuberLoss
-    loss_weight: 50.0  # lower weights draw false cracks and outlines
+    loss_weight: 50.0  # lower weights cause strong strokes and false outlines
     delta: 0.01
   perceptual_opt:
     type: DiscriminativeSpaceLoss  # ContentMatchingLoss plus RelationMatchingLoss
