@@ -119,10 +119,11 @@ def change_table(tables: Sequence[Sequence[Row]]) -> str:
                 pairs = ((_mean(clips[start, name], key), _mean(clips[method, name], key)) for name in sets)
                 changes = (f'{b - a:+.2f}' if key == 'psnr' else f'{100 * (b / a - 1):+.0f}' for a, b in pairs)
                 cells.append(', '.join(changes))
-            lines.append([method, *cells, ', '.join(f'{_mean(clips[method, name], "mosaic"):.1f}' for name in sets)])
-    return markdown(
-        ['Method', 'LPIPS (%) ↓', 'DISTS (%) ↓', 'PSNR (dB) ↑', 'tOF (%) ↓', 'Mosaic after training (%) ↓'], lines
-    )
+            for key in ('grid', 'mosaic'):
+                cells.append(', '.join(f'{_mean(clips[method, name], key):.1f}' for name in sets))
+            lines.append([method, *cells])
+    artifacts = (f'{name} after training (%) ↓' for name in ('Grid', 'Mosaic'))
+    return markdown(['Method', 'LPIPS (%) ↓', 'DISTS (%) ↓', 'PSNR (dB) ↑', 'tOF (%) ↓', *artifacts], lines)
 
 
 def mean_table(rows: Sequence[Row], name: str, labels: Mapping[str, str], keys: Sequence[str]) -> str:
