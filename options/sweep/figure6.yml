@@ -1,5 +1,5 @@
 # Figure 6 of the paper: loss curves compared with adversarial training, and the metrics of each checkpoint.
-# Uses EDVR-M with the paper's settings, evaluated on Vid4. See docs/train.md for the datasets.
+# Uses EDVR-M with the paper's settings, evaluated on Vid4. See docs/paper_experiments.md for the datasets.
 # Differences: the generator is pretrained from scratch. As in the paper, no row uses random_shift.
 name: figure6
 base: options/train/EDVR/train_EDVR_M_x4_SR_REDS_DiscriminativeSpace.yml

@@ -1,5 +1,5 @@
 # Table 7 of the paper: different weights of the content and relation losses.
-# Uses EDVR-M with the paper's settings, evaluated on Vid4. See docs/train.md for the datasets.
+# Uses EDVR-M with the paper's settings, evaluated on Vid4. See docs/paper_experiments.md for the datasets.
 # Differences: the generator is pretrained from scratch. As in the paper, no row uses random_shift.
 name: table7
 base: options/train/EDVR/train_EDVR_M_x4_SR_REDS_DiscriminativeSpace.yml
