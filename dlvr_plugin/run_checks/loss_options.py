@@ -5,7 +5,7 @@ BasicSR's scripts also use these checks, so the options may be invalid, and Basi
 
 import inspect
 import math
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -17,6 +17,7 @@ from dlvr_plugin.options.problems import KeyPath, Problem, dotted, typed_section
 _LARGEST_RATIO = {'sum': 100, 'mean': 10_000}
 _PSNR_GRADIENT = 275  # as a multiple of the gradient of L1: 8.7 / RMSE, at 30 dB
 _LARGEST_EMA_REMAINDER = 0.05  # the fraction of the initial weights in the final EMA weights
+_FROZEN_CONTENT_LOSSES = ('DiscriminativeSpaceLoss', 'ContentMatchingLoss')
 _HUBER_WEIGHT_WITH_FROZEN_T = 50  # measured in docs/results.md; lower weights cause strong strokes
 _UNKNOWN_CROP = 64  # pixels; a small guess if the dataset has no gt_size
 # The section in which each model with a loss network has its own loss, and the keys of its weight with their defaults.
@@ -74,15 +75,21 @@ def find_drowned_losses(opt: Mapping[str, Any]) -> Iterator[Problem]:
             )
         elif reduction == 'sum':
             name = 'reduction'
-            has_frozen_t = any(each.endswith('(DiscriminativeSpaceLoss)') for each in names)
-            advised = _HUBER_WEIGHT_WITH_FROZEN_T if has_frozen_t and section['type'] == 'HuberLoss' else 1
+            frozen = _weight_of_frozen_t(victims, losses) if section['type'] == 'HuberLoss' else 0
+            advised = _HUBER_WEIGHT_WITH_FROZEN_T * frozen / factor if frozen else 1
             message = (
                 f'is sum, so this loss adds up about {count:,} values with loss_weight {shown}. The losses of the '
-                f'plugin are means, so {effect}. Set reduction: mean and a loss_weight of about {advised}.'
+                f'plugin are means, so {effect}. Set reduction: mean and a loss_weight of about {advised:g}.'
             )
         else:
             name, message = 'loss_weight', f'is {shown}, so {effect}. Give the losses weights of a similar size.'
         yield Problem((*key, name), message, is_harmless=True)
+
+
+def _weight_of_frozen_t(weights: Sequence[tuple[KeyPath, str, float]], losses: _Losses) -> float:
+    """Return the weight of the content loss with a frozen T, or 0 if the run has none."""
+    frozen = {key for key, (loss, _) in losses.items() if loss.__name__ in _FROZEN_CONTENT_LOSSES}
+    return sum(weight for key, _, weight in weights if key in frozen)
 
 
 def outermost_loss(opt: Mapping[str, Any], key: KeyPath) -> KeyPath:

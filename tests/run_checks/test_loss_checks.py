@@ -13,6 +13,7 @@ from tests.options.examples import CLIPS, GAN, VGG, read
 
 PIXEL, PERCEPTUAL = 'train.pixel_opt', 'train.perceptual_opt'
 SUM, LEARNED = {'type': 'CharbonnierLoss', 'reduction': 'sum'}, {'type': 'LearnedPerceptualLoss'}
+SUMMED_HUBER, FROZEN = {**SUM, 'type': 'HuberLoss'}, {'type': 'DiscriminativeSpaceLoss'}
 COUNT = 16 * 3 * 128**2  # values per batch in the base file
 WITH_T = {'host_model': 'SRModel', 'network_t': {'type': 'LossNetT'}, 'train.optim_t': {'type': 'Adam', 'lr': 0.1}}
 SPACE, ADVERSARIAL = ({**WITH_T, 'model_type': f'{name}Model'} for name in ('DiscriminativeSpace', 'Adversarial'))
@@ -66,13 +67,16 @@ def test_drowned_loss_causes_one_warning(changes, parts):
 @pytest.mark.parametrize(
     ('pixel', 'perceptual', 'weight'),
     [
-        ('HuberLoss', 'DiscriminativeSpaceLoss', 50),
-        ('HuberLoss', 'LearnedPerceptualLoss', 1),
-        ('L1Loss', 'DiscriminativeSpaceLoss', 1),
+        (SUMMED_HUBER, FROZEN, 50),
+        (SUMMED_HUBER, {'type': 'ContentMatchingLoss'}, 50),
+        (SUMMED_HUBER, {**FROZEN, 'loss_weight': 0.1}, 5),
+        ({'type': 'CombinedLoss', 'losses': [SUMMED_HUBER, FROZEN], 'weights': [50, 1]}, None, 1),
+        (SUMMED_HUBER, LEARNED, 1),
+        (SUM, FROZEN, 1),
     ],
 )
-def test_warning_advises_the_pixel_weight_of_the_mixing_guide(pixel, perceptual, weight):
-    (warning,) = warnings_of({PIXEL: {**SUM, 'type': pixel}, PERCEPTUAL: {'type': perceptual}})
+def test_warning_advises_the_weight_ratio_of_the_mixing_guide(pixel, perceptual, weight):
+    (warning,) = warnings_of({PIXEL: pixel, PERCEPTUAL: perceptual})
     assert warning.endswith(f'a loss_weight of about {weight}.')
 
 
