@@ -100,7 +100,7 @@ class _Planner:
                 raise self._error(('cases',), f'the label {case.label!r} is also the name or label of another case.')
         reference = self._value.get('reference') or names[0]
         if reference not in names:
-            hint = nearest(reference, names) or f' Available cases: {", ".join(names)}.'
+            hint = nearest(reference, names) or f' Available cases: {", ".join(map(repr, names))}.'
             raise self._error(('reference',), f'unknown case {reference!r}.{hint}')
         sweep = Sweep(
             root=self._root,
