@@ -18,11 +18,11 @@ from dlvr_plugin.clips.images import line_up
 from dlvr_plugin.core.command import exit_code_of
 
 FOLIAGE, TEXT = REGIONS[0], np.s_[65:145, 64:146]
-GRAIN, CAST = 6, (0, 0, 10)  # in 8-bit levels and BGR. Both are simulated, because those of our runs are hard to see.
+GRAIN, CAST = 6, (0, 0, 10)  # in 8-bit levels and BGR. Both are simulated, because the real ones are hard to see.
 
 
 def magnified(crop: np.ndarray, zoom: int = 4) -> np.ndarray:
-    """Repeat each pixel, and round the values to 8 bits."""
+    """Convert a crop (h, w, 3) with values in [0, 255] to uint8, and repeat each pixel."""
     return crop.round().clip(0, 255).astype(np.uint8).repeat(zoom, 0).repeat(zoom, 1)
 
 
