@@ -11,6 +11,8 @@ The private names, and the behavior without each:
 - Module._apply: the loss moves to a device only when it is called (warns).
 - Module._save_to_state_dict, _load_from_state_dict: save and load criterion.learner instead of the loss (warns).
 - Module._buffers: distributed checkpoints and accelerate cannot load the loss's state (warns).
+- Module._forward_hooks and its three siblings, also the global ones: hooks on the layers of LossNetT do not run, and
+  the tests of changed layers fail.
 - torch._foreach_div_: gradient accumulation is slower (warns).
 - A state dict's _metadata, with assign_to_params_buffers: only the tensors identify the recipe, and assign=True does
   not move the loss.

@@ -241,7 +241,7 @@ class _Run:
         by_clip = bool(self._clip_metrics or self.options.steady or must_not_repeat)
         indices = share_samples(self.samples, rank, world_size, by_clip=by_clip)
         values: Values = {}
-        images = ClipPictures(self.set_name, self.options.picture_clips or [])
+        images = ClipPictures(self.set_name, self.options.picture_clips, self.samples[0][0])
         clip_frames: list[RestoredFrame] = []
         pending: deque[tuple[RestoredFrame, Future[dict[str, float]]]] = deque()
         last: _Pair | None = None

@@ -11,13 +11,16 @@ from dlvr_plugin.clips.images import line_up
 from dlvr_plugin.evaluation.validation_frames import RestoredFrame
 from dlvr_plugin.metrics.frames import in_color
 
+_CROP = 256  # pixels; TensorBoard scales larger images down, which hides fine patterns
+
 
 @dataclass
 class ClipPictures:
-    """Collects TensorBoard images for the selected validation clips."""
+    """Collects TensorBoard images for the selected validation clips, or one crop if ``clips`` is None."""
 
     set_name: str
-    clips: Sequence[str | int] | str
+    clips: Sequence[str | int] | str | None
+    first_clip: str = ''  # the clip of that crop; empty for single images
     # Per clip: the center frame's input, result and ground truth (if available), side by side.
     frames: dict[str, np.ndarray] = field(default_factory=dict)
     # Per clip and frame index: the center rows of the result and the ground truth, stacked vertically.
@@ -25,6 +28,11 @@ class ClipPictures:
 
     def add(self, frame: RestoredFrame) -> None:
         """Add a restored frame to the side-by-side comparison image and the temporal profile of its clip."""
+        if self.clips is None:
+            if frame.clip == self.first_clip and frame.index == (frame.num_frames // 2 if frame.clip else 0):
+                sides = [_center(in_color(image)) for image in (frame.result, frame.truth) if image is not None]
+                self.frames['crop'] = line_up(sides)
+            return
         if self.clips != 'all' and frame.clip not in [str(clip) for clip in self.clips]:
             return
         sides = [in_color(image) for image in (frame.result, frame.truth) if image is not None]
@@ -57,6 +65,11 @@ class ClipPictures:
 def as_tag(text: str) -> str:
     """Escape the bytes of a folder name that are not valid UTF-8, which TensorBoard rejects."""
     return text.encode(errors='backslashreplace').decode()
+
+
+def _center(image: np.ndarray) -> np.ndarray:
+    top, left = (max(side - _CROP, 0) // 2 for side in image.shape[:2])
+    return image[top : top + _CROP, left : left + _CROP]
 
 
 def _to_rgb(image: np.ndarray) -> np.ndarray:

@@ -22,7 +22,8 @@ else:  # the annotations also declare the options, and an option file contains n
 class CombinedLoss(nn.Module):
     """The sum of several losses, for use as ``pixel_opt``, ``perceptual_opt`` or any other loss option.
 
-    The losses are submodules, so ``state_dict()`` contains the loss network of a ``LearnedPerceptualLoss``.
+    The losses are submodules, so ``state_dict()`` contains the loss network of a ``LearnedPerceptualLoss``. The
+    attribute ``last_terms`` has the weighted, detached value of each loss in the last call that had a gradient.
 
     Args:
         losses: The losses, each with its ``type`` and its own options, such as ``loss_weight``. In Python, an entry
@@ -36,6 +37,7 @@ class CombinedLoss(nn.Module):
     """
 
     accepts_windows = True
+    last_terms: Sequence[Tensor | float] = ()
 
     def __init__(
         self,
@@ -78,20 +80,29 @@ class CombinedLoss(nn.Module):
         for index, (loss, weight) in enumerate(zip(self.losses, self.weights, strict=True)):
             given = _arguments_for(loss, {**dict(enumerate(inputs)), **options})
             result = loss(*[given[place] for place in range(len(inputs))], **{name: given[name] for name in options})
-            for value in result if isinstance(result, (tuple, list)) else (result,):
-                if isinstance(value, Tensor) and value.numel() == 1:
-                    terms.append(weight * value.reshape(()))
-                elif isinstance(value, (int, float)):  # some losses return a plain 0 if they have nothing to compare
-                    terms.append(weight * value)
-                elif value is not None:
-                    found = f'the shape {tuple(value.shape)}' if isinstance(value, Tensor) else type(value).__name__
-                    raise InvalidValueError(
-                        f'losses[{index}] of CombinedLoss, {type(loss).__name__}, must return a scalar or a pair of '
-                        f'scalars, got {found}. Set its reduction to mean, or choose another loss.'
-                    )
+            terms.append(_weighted_sum(result, weight, f'losses[{index}] of CombinedLoss, {type(loss).__name__},'))
         if not isinstance(total := sum(terms), Tensor):
             raise InvalidValueError('No loss in CombinedLoss returned a tensor. Give one of them a weight above 0.')
+        if total.requires_grad:
+            self.last_terms = [self.loss_weight * (x.detach() if isinstance(x, Tensor) else x) for x in terms]
         return as_scalar_loss(self.loss_weight * total)
+
+
+def _weighted_sum(result: Any, weight: float, subject: str) -> Tensor | float:
+    """Add up the scalars that a loss has returned."""
+    total: Tensor | float = 0
+    for value in result if isinstance(result, (tuple, list)) else (result,):
+        if isinstance(value, Tensor) and value.numel() == 1:
+            total = total + weight * value.reshape(())
+        elif isinstance(value, (int, float)):  # some losses return a plain 0 if they have nothing to compare
+            total = total + weight * value
+        elif value is not None:
+            found = f'the shape {tuple(value.shape)}' if isinstance(value, Tensor) else type(value).__name__
+            raise InvalidValueError(
+                f'{subject} must return a scalar or a pair of scalars, got {found}. Set its reduction to mean, or '
+                'choose another loss.'
+            )
+    return total
 
 
 class _Function(nn.Module):

@@ -6,22 +6,24 @@ from typing import Annotated, Any
 from torch import Tensor
 
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built
-from dlvr_plugin.losses.discriminative_space_loss import FrozenMatchingLoss, Layers
+from dlvr_plugin.losses.matching_loss import Layers, MatchingLoss, Shift
 from dlvr_plugin.method._runtime.call_record import note_call
 from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
 from dlvr_plugin.method.paper.huber import Delta, Weight
 
 
-class ContentMatchingLoss(FrozenMatchingLoss):
-    """The paper's content loss with a frozen loss network T, for use as ``perceptual_opt`` or ``pixel_opt``.
+class ContentMatchingLoss(MatchingLoss):
+    """The paper's content loss with a frozen loss network T, for any loss option.
 
     Args:
         loss_weight: Weight of the loss.
-        path: Path to a checkpoint of T (``net_t_*.pth``), or None for the bundled T.
+        path: A model name or a checkpoint of T (``net_t_*.pth``), or None for the model ``bundled_t``.
         param_key: Key of the weights in the checkpoint, or None if the file is a plain state dict.
-        random_shift: Number of rows and columns to crop from T's input at a random offset; 16 reduces grid artifacts.
+        random_shift: Number of rows and columns to crop from T's input at a random offset, which prevents a grid; 0
+            disables it. None uses 16 in training, or less for frames below 64 pixels.
+        flips: Whether to also flip and transpose T's input at random. None does so unless ``random_shift`` is 0.
         network_t: Constructor arguments of T, or None for the architecture that the checkpoint records.
-        layers: Layers of T to average over, numbered from 1, or None for the first four.
+        layers: Layers of T to average over, numbered from 1, or None for all.
         delta: Threshold of the Huber distance.
         radius: Number of frames to skip at each end of a restored clip, as the relation loss does; 0 uses all frames.
 
@@ -40,14 +42,17 @@ class ContentMatchingLoss(FrozenMatchingLoss):
         loss_weight: Weight = 1.0,
         path: str | None = None,
         param_key: str | None = 'params',
-        random_shift: Annotated[int, NOT_NEGATIVE] = 0,
+        random_shift: Shift | None = None,
+        flips: bool | None = None,
         network_t: Annotated[Mapping[str, Any], Built('network')] | None = None,
         layers: Layers | None = None,
         delta: Delta = 0.01,
         radius: Annotated[int, NOT_NEGATIVE] = 1,
     ) -> None:
         matching = {'layers': layers, 'delta': delta, 'radius': radius}
-        super().__init__(loss_weight, path, param_key, random_shift, network_t, matching)
+        super().__init__(loss_weight, random_shift, flips, matching)
+        self._freeze(path, param_key, network_t)
+        self._set_matching(matching)
 
     def forward(self, output: Tensor, gt: Tensor) -> Tensor:
         """Compute the weighted loss. The arguments are the same as for ``DiscriminativeSpaceLoss``.
@@ -56,5 +61,5 @@ class ContentMatchingLoss(FrozenMatchingLoss):
             A scalar tensor, which also unpacks as BasicSR's pair of a perceptual loss and a style loss.
         """
         note_call(self)
-        content, _ = self._match(output, gt, with_relation=False)
+        content, _ = self._terms(*self._frozen_features(*self._as_clips(output, gt, with_neighbors=False)))
         return as_scalar_loss(self.loss_weight * content)

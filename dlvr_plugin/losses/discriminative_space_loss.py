@@ -1,148 +1,70 @@
-"""A perceptual loss that uses a pretrained, frozen loss network and works with any BasicSR model."""
+"""The paper's feature losses as one loss of any BasicSR model, with a loss network T that is frozen or learns."""
 
-from collections.abc import Mapping, Sequence
-from dataclasses import fields, replace
+from collections.abc import Mapping
+from dataclasses import fields
+from functools import partial
 from typing import Annotated, Any
 
-from torch import Tensor, nn
+import torch
+from torch import Tensor
 
 from dlvr_plugin.core.basicsr_api import get_logger
-from dlvr_plugin.core.declarations import (
-    NOT_EMPTY,
-    NOT_NEGATIVE,
-    POSITIVE,
-    Built,
-    FieldsOf,
-    annotations_of,
-    check_arguments,
-)
-from dlvr_plugin.core.errors import CheckpointError, InvalidTypeError, InvalidValueError
-from dlvr_plugin.losses.narrow_outputs import report_narrow_output
-from dlvr_plugin.losses.target_windows import around_center, is_window_of
+from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built, FieldsOf, annotations_of, check_arguments
+from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
+from dlvr_plugin.core.versions import uncompiled
+from dlvr_plugin.losses.loss_network_file import build_loss_network
+from dlvr_plugin.losses.matching_loss import Features, MatchingLoss, Shift
 from dlvr_plugin.method._runtime.call_record import note_call
-from dlvr_plugin.method._tensors.inputs import check_order
+from dlvr_plugin.method._runtime.call_stack import warn_caller
+from dlvr_plugin.method._runtime.learning_t import LearningT
+from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching, total_loss
 from dlvr_plugin.method.paper.huber import Weight
-from dlvr_plugin.method.paper.loss_network import LossNetT, LossNetwork
-from dlvr_plugin.method.recipes.bundled_t import BUNDLED_T, CLASSIFIER_CHANNELS
-from dlvr_plugin.method.recipes.random_shift import shift_at_random
-from dlvr_plugin.method.recipes.texture_network import TextureNetT
+from dlvr_plugin.method.paper.loss_network import BNStatistics, JointPass
+from dlvr_plugin.method.recipes.bundled_t import BUNDLED_T
 
-_BUNDLED_NETWORK = {'type': 'LossNetT', 'num_feat_classifier': CLASSIFIER_CHANNELS}
-_NETWORKS = {'LossNetT': LossNetT, 'TextureNetT': TextureNetT}  # these work without BasicSR
-_USE_NET_T = 'Use the net_t_*.pth of a DiscriminativeSpaceModel run, or remove path to use the bundled T.'
-_DEFAULTS_ADVICE = (
-    'uses its defaults: loss_weight 1, random_shift 0 and layers [1, 2, 3, 4] of the bundled T. They can cause strokes '
-    'or a grid. The measured settings are random_shift: 16, HuberLoss with loss_weight: 50, and 2000 iterations at a '
-    'learning rate of 1e-5 (docs/mix.md).'
-)
-
-Layers = Annotated[Sequence[Annotated[int, POSITIVE]], NOT_EMPTY]
+_LEARNING_DEFAULTS = {'lr': 1e-5, 'bn_statistics': 'joint', 'init_t_iters': 0, 'synchronize': True}
 
 
-class FrozenMatchingLoss(nn.Module):
-    """Base class of the losses that match the features of a frozen T. See ``DiscriminativeSpaceLoss``."""
+class DiscriminativeSpaceLoss(MatchingLoss):
+    """The paper's content and relation losses, for any loss option of any model, and for plain PyTorch.
 
-    loss_weight = 1.0  # for modules that 0.4 pickled
+    The loss is the sum of ``ContentMatchingLoss`` and ``RelationMatchingLoss``. By default, the loss network T is
+    pretrained and frozen, and uses its running batch norm statistics.
 
-    def __init__(
-        self,
-        loss_weight: Weight,
-        path: str | None,
-        param_key: str | None,
-        random_shift: Annotated[int, NOT_NEGATIVE],
-        network_t: Mapping[str, Any] | None,
-        matching: dict[str, Any],
-    ) -> None:
-        check_arguments(FrozenMatchingLoss, {'loss_weight': loss_weight, 'random_shift': random_shift})
-        super().__init__()
-        if path is None and network_t:
-            raise InvalidValueError('network_t requires a checkpoint to load. Set path, or remove network_t.')
-        if path is None:
-            path, network_t = str(BUNDLED_T), _BUNDLED_NETWORK
-        self.net_t = _load_network(path, param_key, network_t).requires_grad_(False).eval()
-        if matching.get('layers') is None:
-            matching['layers'] = FeatureMatching.layers[: self.net_t.num_layers]
-        self.matching = FeatureMatching(**matching, num_layers=self.net_t.num_layers)
-        self.loss_weight, self.random_shift = loss_weight, random_shift
-        is_bare = network_t is _BUNDLED_NETWORK and (loss_weight, random_shift) == (1, 0)
-        if is_bare and replace(self.matching, layers=tuple(self.matching.layers)) == FeatureMatching():
-            get_logger().info(f'{type(self).__name__} {_DEFAULTS_ADVICE}')
-
-    def train(self, mode: bool = True) -> 'FrozenMatchingLoss':
-        """Set the training mode, but always keep the frozen loss network in evaluation mode."""
-        return super().train(False)
-
-    def _match(self, output: Tensor, gt: Tensor, *, with_relation: bool = True) -> tuple[Tensor, Tensor | None]:
-        """Return the content loss, and the relation loss if it is requested and ``gt`` has enough frames."""
-        check_order(name := type(self).__name__, output, gt)
-        radius = self.matching.radius if gt.dim() == 5 and gt.shape[1] > 2 * self.matching.radius else 0
-        if output.dim() == 5 and output.shape[1] == 1:
-            output = output[:, 0]
-        if is_window_of(output, gt):
-            output, gt = output.unsqueeze(1), around_center(name, gt, radius)
-        elif output.dim() != gt.dim() or gt.dim() not in (4, 5):
-            raise InvalidValueError(
-                f'{name} got the shapes {tuple(output.shape)} and {tuple(gt.shape)}. Pass frames (B, C, H, W) or clips '
-                '(B, T, C, H, W) of the same shape, or frames with one ground-truth window each.'
-            )
-        elif gt.dim() == 4:  # (B, C, H, W) -> (B, 1, C, H, W)
-            output, gt = output.unsqueeze(1), gt.unsqueeze(1)
-        if output.shape[2] == 1 < gt.shape[2]:  # BasicSR's datasets load gray frames as three equal channels
-            report_narrow_output(self, output[:, 0], gt[:, 0])
-            output = output.expand(-1, -1, gt.shape[2], -1, -1)
-        if gt.shape[2] not in (1, output.shape[2]):
-            raise InvalidValueError(
-                f'{name} got the shapes {tuple(output.shape)} and {tuple(gt.shape)}, whose channels differ. Pass '
-                'ground truth with the channels of the output.'
-            )
-        if radius and not with_relation:  # T does not need to run on the neighbors
-            output = output[:, radius:-radius] if output.shape[1] == gt.shape[1] else output
-            gt, radius = gt[:, radius:-radius], 0
-        if gt.shape[2] == 1 and getattr(self.net_t, 'num_in_ch', None) == 3:  # grayscale as three equal channels
-            output, gt = output.expand(-1, -1, 3, -1, -1), gt.expand(-1, -1, 3, -1, -1)
-        matching = self.matching if radius == self.matching.radius else replace(self.matching, radius=radius)
-        output, gt = shift_at_random((output, gt), self.random_shift)
-        return matching(self._features(output), self._features(gt))
-
-    def _features(self, clip: Tensor) -> tuple[Tensor, ...]:
-        features = self.net_t.extract(clip)  # a user's own network may define only this method
-        return self.net_t.matched_features(features) if isinstance(self.net_t, LossNetwork) else features
-
-    def _describe_missing_window(self, gt: Tensor) -> str:
-        return (
-            f'requires at least {2 * self.matching.radius + 1} ground-truth frames per sample, but the model passes '
-            f'{gt.shape[1] if gt.dim() == 5 else 1}. The stock video models pass the neighbors if the dataset '
-            'is REDSRecurrentDataset, or ClipDataset with gt_frames: all.'
-        )
-
-
-class DiscriminativeSpaceLoss(FrozenMatchingLoss):
-    """Content and relation matching with a pretrained, frozen loss network T, for use as ``perceptual_opt``.
-
-    The loss is the sum of ``ContentMatchingLoss`` and ``RelationMatchingLoss``, and works with any BasicSR model.
-    T uses its running batch norm statistics and is never updated.
+    With ``train_t``, each call in training mode with gradients enabled also takes one Adam step for T, on the paper's
+    real and fake sequences. That T is excluded from ``parameters()``, so the caller's optimizer, EMA and DDP wrapper
+    ignore it. It runs in at least float32, on the device of the input. ``state_dict()`` contains T and its optimizer.
+    In both cases, the attribute ``net_t`` is T.
 
     Args:
         loss_weight: Weight of the loss.
-        path: Path to a checkpoint of T (``net_t_*.pth``), or None for the bundled T, which was trained for 4x
-            super-resolution on photographs.
+        path: A model name, a checkpoint of T (``net_t_*.pth``), or the saved state of a run with ``train_t``. None
+            selects the model ``bundled_t``, which was trained for 4x super-resolution.
         param_key: Key of the weights in the checkpoint, or None if the file is a plain state dict.
-        random_shift: Number of rows and columns to crop from T's input, at a random offset per call; 0 disables
-            cropping, and 16 covers every alignment with T's strided convolutions uniformly.
+        random_shift: Number of rows and columns to crop from T's input at a random offset, which prevents a grid; 0
+            disables it, as in the paper. None uses 16 in training, or less for frames below 64 pixels.
+        flips: Whether to also flip and transpose T's input at random. None does so unless ``random_shift`` is 0.
         network_t: Constructor arguments of T, including ``type``, or None for the architecture that the checkpoint
-            records, or else a default ``LossNetT``.
+            records, or else a default ``LossNetT``. With ``train_t`` and without ``path``, this T starts untrained.
+        train_t: Whether T learns during the calls, as in the paper. The next four arguments require it.
+        lr: Learning rate of T.
+        bn_statistics: 'joint' normalizes real and fake sequences together, and 'per_sequence' separately.
+        init_t_iters: Number of initial updates of T during which the loss is 0.
+        synchronize: If true, all processes of a distributed run train one T, and must make the same number of training
+            calls. If false, each process trains its own T.
         matching: Loss weights, layers, delta, radius and relation distance, see ``FeatureMatching``.
 
     Raises:
-        InvalidValueError: If an argument is out of range, or ``network_t`` is set without ``path``.
+        InvalidValueError: If an argument is out of range, or requires ``train_t``.
         InvalidTypeError: If an argument has the wrong type.
         CheckpointError: If the file does not contain matching weights for T.
 
-    Source: Equation 6 of the paper, without the pixel term.
+    Source: Equation 6 of the paper, without the pixel term. ``train_t`` adds equation 1.
     """
 
     accepts_windows = True
+    said_no_window = said_eval = False
 
     def __init__(
         self,
@@ -150,76 +72,98 @@ class DiscriminativeSpaceLoss(FrozenMatchingLoss):
         loss_weight: Weight = 1.0,
         path: str | None = None,
         param_key: str | None = 'params',
-        random_shift: Annotated[int, NOT_NEGATIVE] = 0,
+        random_shift: Shift | None = None,
+        flips: bool | None = None,
         network_t: Annotated[Mapping[str, Any], Built('network')] | None = None,
+        train_t: bool = False,
+        lr: Weight = 1e-5,
+        bn_statistics: BNStatistics = 'joint',
+        init_t_iters: Annotated[int, NOT_NEGATIVE] = 0,
+        synchronize: bool = True,
         **matching: Annotated[Any, FieldsOf(FeatureMatching)],
     ) -> None:
+        learning: dict[str, Any] = {name: value for name, value in locals().items() if name in _LEARNING_DEFAULTS}
         _check_names(matching)
-        super().__init__(loss_weight, path, param_key, random_shift, network_t, matching)
-        self.said_no_window = False
+        check_arguments(DiscriminativeSpaceLoss, {'train_t': train_t, **learning})
+        super().__init__(loss_weight, random_shift, flips, matching)
+        if train_t:
+            start = str(BUNDLED_T) if path is None and not network_t else path
+            self.learning = LearningT(partial(build_loss_network, start, param_key, network_t), **learning)
+            get_logger().info(f'{type(self).__name__} trains its loss network T, which starts {_name(path, start)}.')
+        elif changed := [name for name, value in learning.items() if value != _LEARNING_DEFAULTS[name]]:
+            raise InvalidValueError(f'{changed[0]} has no effect on a frozen T. Remove it, or set train_t: true.')
+        else:
+            self._freeze(path, param_key, network_t)
+        self._set_matching(matching)
 
-    def forward(self, output: Tensor, gt: Tensor) -> tuple[Tensor, None]:
-        """Compute the weighted sum of the content and relation losses.
+    def __getattr__(self, name: str) -> Any:
+        is_hidden = name == 'net_t' and 'learning' in self.__dict__.get('_modules', ())
+        return self.learning.net_t if is_hidden else super().__getattr__(name)
 
-        If ``gt`` has fewer than ``2 * radius + 1`` frames per sample, only the content loss is computed.
+    def forward(self, output: Tensor, gt: Tensor) -> Tensor:
+        """Compute the weighted sum of the content and relation losses. With ``train_t``, also update T.
+
+        If ``gt`` has fewer than ``2 * radius + 1`` frames per sample, only the content loss is computed, and T learns
+        from single frames.
 
         Args:
             output: Restored frames (B, C, H, W) or clips (B, T, C, H, W), in [0, 1]. A loss network for RGB also
-                accepts single-channel input.
+                accepts single-channel input. The first and last ``radius`` frames of a clip get no gradient.
             gt: Ground truth of the same shape, or a window (B, T, C, H, W) that is centered on each restored frame.
 
         Returns:
-            The tuple ``(loss, None)``. BasicSR expects a style loss as the second item, and this loss has none.
+            A scalar tensor, which also unpacks as BasicSR's pair of a perceptual loss and a style loss.
 
         Raises:
-            InvalidValueError: If the arguments are swapped, or a window has an even number of frames.
+            InvalidValueError: If the arguments are swapped, their shapes differ, or a window has an even length.
         """
         note_call(self)
-        content, relation = self._match(output, gt)
-        if relation is None and self.matching.radius and not self.said_no_window:
+        restored, truth = self._as_clips(output, gt)
+        if self.matching.radius and restored.shape[1] == truth.shape[1] and not self.said_no_window:
             reason = self._describe_missing_window(gt)
             get_logger().info(f'DiscriminativeSpaceLoss: the relation loss is disabled, because it {reason}')
             self.said_no_window = True
-        return self.loss_weight * total_loss(content, relation), None
+        if 'learning' in self._modules:
+            # A backward pass and an optimizer step cannot be part of a compiled graph.
+            loss = uncompiled(self._learn)(restored, truth)
+        else:
+            loss = self.feature_loss(*self._frozen_features(restored, truth))
+        return as_scalar_loss(self.loss_weight * loss)
+
+    def feature_loss(self, gen_features: Features, gt_features: Features) -> Tensor:
+        """Return the content loss plus the relation loss, as a scalar. Override this method for another feature loss.
+
+        Args:
+            gen_features: T's features of K restored frames, one tensor (B, K, C_j, h_j, w_j) per layer.
+            gt_features: The features of their ground truth with N neighbors at each end, (B, K + 2N, C_j, h_j, w_j).
+                N is ``radius``, or 0 if the ground truth has no neighbors.
+        """
+        return total_loss(*self._terms(gen_features, gt_features))
+
+    def _learn(self, output: Tensor, gt: Tensor) -> Tensor:
+        if self.training and torch.is_grad_enabled():
+            shift, flip = self._shift_for(gt, spare=1)
+            return self.learning(output, gt, match=self._loss_of_pass, shift=shift, flip=flip)
+        if (
+            torch.is_grad_enabled()
+            and output.requires_grad
+            and self.learning.learner.is_untrained
+            and not self.said_eval
+        ):
+            self.said_eval = True
+            warn_caller(
+                f'{type(self).__name__} is in eval() mode, so its loss network does not learn despite train_t. Call '
+                'its train() method. For validation, use torch.no_grad().'
+            )
+        dtype = self.learning.follow(output)
+        return self.feature_loss(*self._frozen_features(output.to(dtype), gt.to(dtype)))
+
+    def _loss_of_pass(self, joint: JointPass) -> Tensor:
+        return self.feature_loss(joint.gen_features, [each.detach() for each in joint.gt_features])
 
 
-def _load_network(path: str, param_key: str | None, network_t: Mapping[str, Any] | None) -> Any:
-    """Build T from ``network_t``, or else as the checkpoint records it, and load its weights."""
-    from dlvr_plugin.weights import checkpoint, description, state_dicts  # slow to import
-
-    content = checkpoint.read_checkpoint(path)
-    weights = state_dicts.weights_in(content, path, param_key)
-    if any(name.startswith('net_t.') for name in weights) and 'exp_avg' in weights:
-        raise CheckpointError(f'{path} is a state of LearnedPerceptualLoss, whose T cannot be frozen. {_USE_NET_T}')
-    arguments = dict(network_t or (description.description_in(content, path) or {}).get('network', {}))
-    name = str(arguments.pop('type', 'LossNetT'))
-    arch = _find_arch(name)
-    if not network_t and isinstance(arch, type) and not hasattr(arch, 'extract'):
-        raise CheckpointError(f'{path} contains {name}, which is not a loss network. {_USE_NET_T}')
-    if not network_t and arguments.get('norm') == 'sync':  # it requires a GPU, and a frozen T has nothing to share
-        del arguments['norm']
-    net_t = arch(**arguments)
-    try:
-        state_dicts.check_weights(
-            weights, net_t.state_dict(), where=description.name_checkpoint(content, path), network=name
-        )
-    except CheckpointError as error:
-        raise CheckpointError(f"{error} Set the loss's network_t as in the run that trained T.") from None
-    net_t.load_state_dict(weights)
-    return net_t
-
-
-def _find_arch(name: str) -> Any:
-    if name in _NETWORKS:
-        return _NETWORKS[name]
-    from dlvr_plugin.core.registries import ARCH_REGISTRY  # imports BasicSR
-
-    try:
-        return ARCH_REGISTRY.get(name)
-    except KeyError:
-        raise InvalidValueError(
-            f'The loss network {name} is not registered. List its file under imports, or set another network_t.'
-        ) from None
+def _name(path: str | None, start: str | None) -> str:
+    return 'untrained' if start is None else f'from {path or "the bundled weights"}'
 
 
 def _check_names(matching: Mapping[str, Any]) -> None:

@@ -5,25 +5,27 @@ from typing import Annotated, Any
 
 from torch import Tensor
 
-from dlvr_plugin.core.declarations import NOT_NEGATIVE, POSITIVE, Built, check_arguments
+from dlvr_plugin.core.declarations import POSITIVE, Built, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.losses.discriminative_space_loss import FrozenMatchingLoss, Layers
+from dlvr_plugin.losses.matching_loss import Layers, MatchingLoss, Shift
 from dlvr_plugin.method._runtime.call_record import note_call
 from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
 from dlvr_plugin.method.paper.feature_matching import RelationDistance
 from dlvr_plugin.method.paper.huber import Delta, Weight
 
 
-class RelationMatchingLoss(FrozenMatchingLoss):
-    """The paper's relation loss with a frozen loss network T, for use as ``perceptual_opt`` or ``pixel_opt``.
+class RelationMatchingLoss(MatchingLoss):
+    """The paper's relation loss with a frozen loss network T, for any loss option.
 
     Args:
         loss_weight: Weight of the loss.
-        path: Path to a checkpoint of T (``net_t_*.pth``), or None for the bundled T.
+        path: A model name or a checkpoint of T (``net_t_*.pth``), or None for the model ``bundled_t``.
         param_key: Key of the weights in the checkpoint, or None if the file is a plain state dict.
-        random_shift: Number of rows and columns to crop from T's input at a random offset; 16 reduces grid artifacts.
+        random_shift: Number of rows and columns to crop from T's input at a random offset, which prevents a grid; 0
+            disables it. None uses 16 in training, or less for frames below 64 pixels.
+        flips: Whether to also flip and transpose T's input at random. None does so unless ``random_shift`` is 0.
         network_t: Constructor arguments of T, or None for the architecture that the checkpoint records.
-        layers: Layers of T to average over, numbered from 1, or None for the first four.
+        layers: Layers of T to average over, numbered from 1, or None for all.
         delta: Threshold of all Huber distances.
         radius: Number of ground-truth neighbors on each side of a restored frame.
         relation_distance: 'elementwise' compares relations as feature maps; 'mean' first averages them per frame.
@@ -43,7 +45,8 @@ class RelationMatchingLoss(FrozenMatchingLoss):
         loss_weight: Weight = 1.0,
         path: str | None = None,
         param_key: str | None = 'params',
-        random_shift: Annotated[int, NOT_NEGATIVE] = 0,
+        random_shift: Shift | None = None,
+        flips: bool | None = None,
         network_t: Annotated[Mapping[str, Any], Built('network')] | None = None,
         layers: Layers | None = None,
         delta: Delta = 0.01,
@@ -52,7 +55,9 @@ class RelationMatchingLoss(FrozenMatchingLoss):
     ) -> None:
         check_arguments(RelationMatchingLoss, {'radius': radius})
         matching = {'layers': layers, 'delta': delta, 'radius': radius, 'relation_distance': relation_distance}
-        super().__init__(loss_weight, path, param_key, random_shift, network_t, matching)
+        super().__init__(loss_weight, random_shift, flips, matching)
+        self._freeze(path, param_key, network_t)
+        self._set_matching(matching)
 
     def forward(self, output: Tensor, gt: Tensor) -> Tensor:
         """Compute the weighted loss. The arguments are the same as for ``DiscriminativeSpaceLoss``.
@@ -64,7 +69,7 @@ class RelationMatchingLoss(FrozenMatchingLoss):
             InvalidValueError: If ``gt`` has fewer than ``2 * radius + 1`` frames per sample.
         """
         note_call(self)
-        _, relation = self._match(output, gt)
+        _, relation = self._terms(*self._frozen_features(*self._as_clips(output, gt)))
         if relation is None:
             raise InvalidValueError(f'RelationMatchingLoss {self._describe_missing_window(gt)}')
         return as_scalar_loss(self.loss_weight * relation)

@@ -15,13 +15,13 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.versions import autocast_disabled, uncompiled
 from dlvr_plugin.method._runtime.call_record import note_call
 from dlvr_plugin.method._runtime.earlier_releases import complete_pickled_state, report_changed_default
-from dlvr_plugin.method._runtime.hidden_state import SelfTrainingLoss
 from dlvr_plugin.method._runtime.input_monitor import InputMonitor, records_keywords
 from dlvr_plugin.method._runtime.loss_weight import LossWeight
+from dlvr_plugin.method._runtime.recipe_state import RecipeState
 from dlvr_plugin.method._runtime.recomputation import compute_once
 from dlvr_plugin.method._runtime.saved_recipe import name_tensor
 from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
-from dlvr_plugin.method._runtime.self_training_t import SelfTrainingT
+from dlvr_plugin.method._runtime.self_training_t import BETAS, SelfTrainingT
 from dlvr_plugin.method._tensors.inputs import MIN_SIZE, Clips, accepted_channels, as_clips, check_inputs
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching
 from dlvr_plugin.method.paper.huber import Weight
@@ -32,8 +32,6 @@ from dlvr_plugin.method.recipes import builtin
 from dlvr_plugin.method.recipes.choice import RecipeArguments, choose_recipe
 from dlvr_plugin.method.recipes.recipe import Recipe
 
-_BETAS = (0.9, 0.99)
-
 if TYPE_CHECKING:
     _RecipeArgument = builtin.RecipeName | Recipe
     _BackboneArgument = str | Path
@@ -41,7 +39,7 @@ else:  # the annotations also declare the options, and an option file contains o
     _RecipeArgument, _BackboneArgument = builtin.RecipeName, str
 
 
-class LearnedPerceptualLoss(SelfTrainingLoss):
+class LearnedPerceptualLoss(RecipeState):
     """A perceptual loss that trains its own feature network T, without an adversarial term for the generator.
 
     In training mode with gradients enabled, each call also takes one optimizer step for T. T is excluded from
@@ -61,8 +59,8 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
             or the path of its weights.
         fidelity_weight: Factor for the weight of the recipe's pixel error. Higher values give a result that is closer
             to the target. The pointwise recipe does not have this term.
-        start: Initial weights of T: 'random', or 'bundled' for a ``LossNetT`` that was pretrained on photographs. The
-            bundled network requires the pointwise recipe, and adds noise on compressed input.
+        start: Initial weights of T: 'random', or 'bundled' for the ``LossNetT`` that is bundled with the plugin,
+            which requires the pointwise recipe.
         layers: Indices of the layers of T whose features are matched. The default is 2 and 3 of the texture recipe's
             three layers, and all four layers of the other recipes.
         lr: Learning rate of T.
@@ -153,7 +151,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
             )
         self._report_ignored_backbone()
         net_t, name = self._build_network(self.recipe), name_tensor(self.recipe)
-        self._set_learner(SelfTrainingT(net_t, lr, _BETAS, is_shared=synchronize, name=name).float())
+        self._set_learner(SelfTrainingT(net_t, lr, BETAS, is_shared=synchronize, name=name).float())
         self.matching = FeatureMatching(
             layers=self._recipe.layers if layers is None else layers,
             radius=radius,
@@ -219,7 +217,6 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         super().__setstate__(complete_pickled_state(state))
-        self._set_learner(self.learner)
 
     @property
     def relation_weight(self) -> float:
@@ -323,7 +320,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
 
         def train_t(joint: JointPass) -> None:
             if is_learning:
-                learner.learn(plain.loss_t(joint, view), retain_graph=plain.per_sample)
+                learner.learn(joint, plain.counted_logits(joint, view), retain_graph=plain.per_sample)
 
         if torch.is_grad_enabled():
             distance, _ = joint_step(

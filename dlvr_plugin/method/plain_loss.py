@@ -92,9 +92,12 @@ class PlainLoss(nn.Module):
 
     def loss_t(self, joint: JointPass, view: Clips) -> Tensor:
         """Return T's loss: the cross-entropy of classifying the target as real and the output as fake (equation 1)."""
-        counted = None if view.weight is None else logit_mask(view.weight.sign(), joint.real_logits)
-        real, fake = cross_entropies(joint.real_logits, joint.fake_logits, counted)
+        real, fake = cross_entropies(joint.real_logits, joint.fake_logits, self.counted_logits(joint, view))
         return real + fake
+
+    def counted_logits(self, joint: JointPass, view: Clips) -> Tensor | None:
+        """Return 1 for the logits that count toward T's loss and 0 for the masked ones, or None without a mask."""
+        return None if view.weight is None else logit_mask(view.weight.sign(), joint.real_logits)
 
     def loss_g(self, distance: Tensor, clips: Clips, step: Tensor) -> Tensor:
         """Return the generator's loss: the scaled distance, plus the recipe's terms on the unshifted clips."""

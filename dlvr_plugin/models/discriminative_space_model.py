@@ -3,7 +3,7 @@
 This file selects the losses of G and T. ``loss_network_model`` has the training step that updates both networks.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass, field, fields, replace
 from typing import Annotated, Any, ClassVar
 
@@ -14,7 +14,6 @@ from dlvr_plugin.core.declarations import FieldsOf, NoOption
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.core.registries import MODEL_REGISTRY, register_in
 from dlvr_plugin.losses import FeatureMatching, SequenceLoss, sequence_loss
-from dlvr_plugin.method.recipes.texture_network import TEXTURE_CHANNELS
 from dlvr_plugin.models.host_models import GeneratorType
 from dlvr_plugin.models.loss_network_model import LossNetworkModel
 from dlvr_plugin.models.loss_network_options import LossNetworkOptions
@@ -73,13 +72,18 @@ class DiscriminativeSpaceOptions(LossNetworkOptions):
         own = [*_SHARED, 'edge_frames']
         cls.refuse_unknown(given, [*_MATCHING_KEYS, *own])
         values = {name: given.pop(name) for name in own if name in given}
-        is_texture = opt['network_t'].get('type') == 'TextureNetT'
-        num_feat = opt['network_t'].get('num_feat', TEXTURE_CHANNELS if is_texture else range(4))
-        # A num_feat that is not a sequence belongs to another network class, which is rejected when T is built.
-        num_layers = len(num_feat) if isinstance(num_feat, Sequence) else 1
-        given.setdefault('layers', tuple(range(1, num_layers + 1)))
+        given.pop('layers', None)  # for_network reads them, because they depend on T
+        return {'matching': cls._checked(FeatureMatching(), given), **values}
+
+    def for_network(self, net_t: Any, given: Mapping[str, Any]) -> 'DiscriminativeSpaceOptions':
+        """Return the options with the layers that ``given`` selects, or else with all layers of T."""
+        layers = given.get('layers', tuple(range(1, net_t.num_layers + 1)))
+        return replace(self, matching=self._checked(self.matching, {'layers': layers, 'num_layers': net_t.num_layers}))
+
+    @classmethod
+    def _checked(cls, matching: FeatureMatching, changes: Mapping[str, Any]) -> FeatureMatching:
         try:
-            return {'matching': FeatureMatching(**given, num_layers=num_layers), **values}
+            return replace(matching, **changes)
         except (InvalidTypeError, InvalidValueError) as error:
             raise type(error)(f'train.{cls.section}.{error}') from None
 
@@ -114,8 +118,20 @@ class DiscriminativeSpaceModel(LossNetworkModel):
 
     options: DiscriminativeSpaceOptions
 
+    def default_settings(self) -> dict[str, Any]:
+        """Return the settings that the options leave to their defaults, for a training state."""
+        is_given = 'layers' in (self.opt['train'].get(self.options.section) or {})
+        return {} if is_given else {'layers': list(self.options.matching.layers)}
+
+    def keep_setting(self, name: str, value: Any) -> None:
+        """Replace one of ``default_settings`` with the value that a resumed run has started with."""
+        self.options = replace(self.options, matching=replace(self.options.matching, **{name: value}))
+
     def losses_of_g(self, joint: JointPass) -> dict[str, Tensor]:
-        """Return the content and relation losses. The relation loss is omitted if there are no neighboring frames."""
+        """Return the generator's weighted losses by their names in the log. Override it for another feature loss.
+
+        These are the content loss and, if there are neighboring frames, the relation loss.
+        """
         matching = self.options.matching
         if self.radius != matching.radius:
             matching = replace(matching, radius=self.radius)

@@ -11,7 +11,7 @@ from typing import Any, Protocol, runtime_checkable
 from torch import Tensor
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.models.host_models import PLAIN_HOSTS, GeneratorType
+from dlvr_plugin.models.host_models import PLAIN_HOSTS, GeneratorType, as_loss
 
 PATIENCE = 3
 """The number of expected perceptual loss calls that a host model may miss before an error is raised."""
@@ -72,7 +72,7 @@ def bind_step(
     if len(places) != 1:
         raise InvalidValueError(
             f'host_model: {host}.optimize_parameters({", ".join(signature.parameters)}) must take the iteration as '
-            'current_iter. Rename or add that argument, or use the model as model_type with LearnedPerceptualLoss.'
+            f'current_iter. Rename or add that argument. {as_loss(host)}'
         )
 
     def step_at(iteration: int) -> Any:
@@ -119,5 +119,5 @@ class PerceptualCalls:
             f'{", ".join(map(str, sorted(self._missed)))}, so the loss network is neither trained nor used. '
             f'Set host_model: {PLAIN_HOSTS[self.generator_type]}, or call self.cri_perceptual(output, gt) in '
             f'{self.host}.optimize_parameters. If the model enables the loss later in training, set its '
-            'first_perceptual_iter attribute.'
+            f'first_perceptual_iter attribute. {as_loss(self.host)}'
         )

@@ -33,22 +33,33 @@ _UNSUPPORTED_HOSTS: tuple[tuple[type[Any], str], ...] = (
 )
 
 
+def as_loss(model: str) -> str:
+    """Return the advice for a model class that cannot be a host model."""
+    return (
+        f"To use the paper's method with it, set model_type: {model}, and add {{type: DiscriminativeSpaceLoss, "
+        'train_t: true} as one of its losses (docs/mix.md).'
+    )
+
+
 def host_models() -> tuple[dict[str, type[Any]], dict[str, str]]:
     """Split the registered BasicSR models into supported and unsupported values of the ``host_model`` option.
 
     Returns:
         Two dicts keyed by model name. The first contains the supported classes, which train one generator with a
-        perceptual loss. The second maps each remaining ``SRModel`` subclass to the reason it is not supported.
+        perceptual loss. The second maps each other model to the reason it is not supported.
     """
     hosts, unsupported = {}, {}
     for name, model in sorted(MODEL_REGISTRY):
-        if not isinstance(model, type) or not issubclass(model, SRModel):
+        if not isinstance(model, type) or hasattr(model, 'host_models'):  # the second kind needs a host model itself
             continue
         reason = next((why for base, why in _UNSUPPORTED_HOSTS if issubclass(model, base)), None)
+        if not issubclass(model, SRModel):
+            reason = "is not a subclass of BasicSR's SRModel, whose setup and perceptual loss T relies on"
         if reason is None:
             hosts[name] = model
         else:
-            unsupported[name] = f'{name} is not supported with a loss network, because it {reason}.'
+            name = name.removesuffix('_basicsr')  # BasicSR also finds a model without this suffix
+            unsupported[name] = f'{name} is not supported with a loss network, because it {reason}. {as_loss(name)}'
     return hosts, unsupported
 
 
@@ -60,9 +71,13 @@ def find_host_model(opt: Mapping[str, Any]) -> type[Any]:
     """
     name = opt.get('host_model')
     hosts, unsupported = host_models()
+    if name not in hosts and name in unsupported:
+        raise InvalidValueError(f'host_model: {unsupported[name]}')
     if name not in hosts:
-        hint = f' {unsupported[name]}' if name in unsupported else nearest(name, hosts)
-        raise InvalidValueError(f'host_model must be one of {", ".join(hosts)}, got {name!r}.{hint}')
+        raise InvalidValueError(
+            f'host_model must be one of {", ".join(hosts)}, got {name!r}.{nearest(name, hosts)} To use your own '
+            'subclass of SRModel, register it and list its file under imports.'
+        )
     return hosts[name]
 
 

@@ -87,7 +87,8 @@ class HostWithLossNetwork(DelayedSchedules):
 
     def _build_net_t(self) -> None:
         net_t = build_network(self.opt['network_t'])
-        check_norm(net_t.norm, on_gpu=self.device.type == 'cuda')
+        check_norm(getattr(net_t, 'norm', None), on_gpu=self.device.type == 'cuda')
+        self.options = self.options.for_network(net_t, self.opt['train'].get(self.options.section) or {})
         path = self.opt['path']
         if path.get('pretrain_network_t'):
             load_weights(net_t, path['pretrain_network_t'], param_key=path.get('param_key_t', 'params'))

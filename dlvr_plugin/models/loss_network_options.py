@@ -75,6 +75,10 @@ class LossNetworkOptions:
             InvalidValueError: If they are incompatible.
         """
 
+    def for_network(self, net_t: Any, given: Mapping[str, Any]) -> 'LossNetworkOptions':
+        """Complete the options that depend on the built loss network. ``given`` is the contents of the subsection."""
+        return self
+
     @classmethod
     def from_options(cls, opt: Mapping[str, Any]) -> 'LossNetworkOptions':
         """Create an instance from the options of a training run.

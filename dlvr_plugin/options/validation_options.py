@@ -15,7 +15,7 @@ class ValidationOptions:
     Attributes:
         skip_frames: Number of frames at the start and end of each clip that are excluded from the metrics.
         nan: Whether a NaN metric value raises an error or excludes its frame.
-        picture_clips: Clips to show in TensorBoard.
+        picture_clips: Clips to show in TensorBoard; None shows one crop beside its ground truth, and [] shows nothing.
         keep_best: Metric that selects the best checkpoint to keep, as METRIC or SET/METRIC.
         pbar: Whether to show a progress bar.
         steady: Flicker removal, as in ``dlvr restore --steady``: true, or a strength between 0 and 1.

@@ -159,8 +159,8 @@ def _explain_results(results: Mapping[str, Any], error: str) -> str | None:
         # Some forks expect a single value here, so the error must also fit.
         if name == 'perceptual_opt' and not is_pair and re.search('iterat|unpack|scalar', error):
             return (
-                f'train.{name} must return two values, a perceptual loss and a style loss, as PerceptualLoss and '
-                'DiscriminativeSpaceLoss do. Move a loss that returns a single value to train.pixel_opt.'
+                f'train.{name} must return two values, a perceptual loss and a style loss, as PerceptualLoss '
+                'does. Move a loss that returns a single value to train.pixel_opt.'
             )
         if name != 'perceptual_opt' and isinstance(result, tuple):
             return (

@@ -16,6 +16,7 @@ from dlvr_plugin.options.given_options import changed_keys
 from dlvr_plugin.options.run_options import RunOptions
 from dlvr_plugin.training.determinism import OperatorWatch
 from dlvr_plugin.training.loaders import DataOrder, describe_loader_error, random_numbers_of
+from dlvr_plugin.training.loss_log import log_learning_rates, loss_values
 from dlvr_plugin.training.optimizer_setups import describe_optimizers, name_tensors, plain
 from dlvr_plugin.training.optimizer_states import with_new_options
 from dlvr_plugin.training.position import Position
@@ -177,8 +178,10 @@ class Safeguards:
         return f'Training diverged at iteration {self.position.current_iter} (samples {samples}): {error}.'
 
     def complete_log(self, losses: Mapping[str, Any]) -> dict[str, Any]:
-        """Add the gradient norms and the offsets to the logged values, and warn if T no longer learns."""
-        values = {**losses, **{f'grad_norm_{letter}': float(norm) for letter, norm in self.updates.grad_norms.items()}}
+        """Add the parts of the losses, the gradient norms and the offsets, and warn if T no longer learns."""
+        log_learning_rates(self.tb_logger, self.model, self.position.current_iter)
+        values = {**losses, **loss_values(self.model, across_processes=True)}
+        values.update({f'grad_norm_{letter}': float(norm) for letter, norm in self.updates.grad_norms.items()})
         if self.updates.offset is not None:
             values['dcn_offset'] = float(self.updates.offset)
         is_generator_fixed = 'g' not in self.updates.grad_norms

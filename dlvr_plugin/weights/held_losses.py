@@ -79,7 +79,7 @@ def restore_losses(model: Any, states: Mapping[str, Mapping[str, Tensor]]) -> No
     for path, loss in learned_losses_of(model).items():
         _CONFIGURED.setdefault(loss, getattr(loss, 'recipe', None))
         if path not in states:
-            logger.warning(f'The training state does not contain {_option_of(path)}, so its loss network T restarts.')
+            logger.warning(f'The training state does not contain {option_of(path)}, so its loss network T restarts.')
         else:
             try:
                 loss.load_state_dict(states[path])
@@ -88,10 +88,11 @@ def restore_losses(model: Any, states: Mapping[str, Mapping[str, Tensor]]) -> No
                     raise
                 lines = [each.strip() for each in str(error).splitlines() if not re.search(_OF_PYTORCH, each)]
                 cause = re.split(r'(?<=\.) ', ' '.join(lines))[0]  # the advice that follows is for Python code
+                shaping = 'recipe, backbone, start, num_channels and layers' if hasattr(loss, 'recipe') else 'network_t'
                 logger.warning(
-                    f'{_option_of(path)} does not match the training state, so its loss network T restarts. '
-                    f'{cause}{" " * bool(cause)}To keep the saved T, restore the earlier recipe, backbone, start, '
-                    'num_channels and layers, and resume from this state under a new name.'
+                    f'{option_of(path)} does not match the training state, so its loss network T restarts. '
+                    f'{cause}{" " * bool(cause)}To keep the saved T, restore the earlier {shaping}, and resume from '
+                    'this state under a new name.'
                 )
 
 
@@ -102,7 +103,7 @@ def log_recipes(model: Any, chosen: Mapping[str, tuple[str, Any] | None] | None 
     """
     for path, loss in learned_losses_of(model).items():
         if chosen is None or path in chosen:
-            _log_recipe(model, path, loss, *(chosen or {}).get(path) or (_option_of(path), None))
+            _log_recipe(model, path, loss, *(chosen or {}).get(path) or (option_of(path), None))
 
 
 def _log_recipe(model: Any, path: str, loss: Any, option: str, section: Any) -> None:
@@ -126,8 +127,9 @@ def _log_recipe(model: Any, path: str, loss: Any, option: str, section: Any) -> 
     get_logger().info(f'{option} uses the {loss.recipe} recipe, {reason}.')
 
 
-def _option_of(path: str) -> str:
-    key = _key_of(path)
+def option_of(path: str) -> str:
+    """Return the dotted key of the option that has built the loss at a path, or the path if that is unknown."""
+    key = _key_of(path.removesuffix('.learning'))
     return ''.join(f'[{part}]' if isinstance(part, int) else f'.{part}' for part in key)[1:] or path
 
 

@@ -16,6 +16,7 @@ from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.project_root import project_root
 
 BASICVSR = 'basicvsr-reds'
+LOSS_NETWORK = 'bundled_t'
 BASE = 'dlvr_base'
 """The key in the metadata of a safetensors file that names the published model with its remaining layers."""
 FINETUNED_FOLDER = Path(__file__).with_name('finetuned')
@@ -97,6 +98,10 @@ _BUNDLED_MODELS = {
     ),
     'ovd-s-pixel': BundledModel(
         'Reduces motion blur in clean video, but can fray edges. A small OVD.', scale=1, folder=OVD_FOLDER
+    ),
+    LOSS_NETWORK: BundledModel(
+        "The pretrained loss network T of the paper's losses. Not a restorer.",
+        folder=Path(__file__).parents[1] / 'losses',
     ),
 }
 # Source: https://github.com/OpenModelDB/open-model-database for Real-ESRGAN, and scripts/download_pretrained_models.py
@@ -219,7 +224,7 @@ def is_model_name(path: str | Path) -> bool:
 def resolve_weights(path: str | Path) -> Path:
     """Return the file for a model name, which may start a download (see ``fetch_model``), or for a path.
 
-    Option files give the bundled T's path in the checkout. Elsewhere, that path refers to the installed file.
+    Option files may give the bundled T's path in the checkout. Elsewhere, that path refers to the installed file.
     """
     if Path(path) == _T_IN_CHECKOUT and not os.path.lexists(path):
         return Path(__file__).parents[2] / _T_IN_CHECKOUT

@@ -52,11 +52,10 @@ network_g:
 
 network_t:
   type: LossNetT
-  num_feat_classifier: 64
 
 path:
   pretrain_network_g: experiments/demo_1_pretrain/models/net_g_latest.pth
-  pretrain_network_t: dlvr_plugin/losses/bundled_t.safetensors  # saves most of T's initial phase
+  pretrain_network_t: bundled_t  # a trained T needs no initial phase
   strict_load_g: true
   resume_state: ~
 

@@ -48,11 +48,10 @@ network_g:
 
 network_t:
   type: LossNetT
-  num_feat_classifier: 64
 
 path:
   pretrain_network_g: edvr-s-pixel
-  pretrain_network_t: dlvr_plugin/losses/bundled_t.safetensors  # saves most of T's initial phase
+  pretrain_network_t: bundled_t  # a trained T needs no initial phase
 
 train:
   freeze_g: all_but_reconstruction  # skips the slow backward pass of the alignment

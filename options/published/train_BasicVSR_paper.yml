@@ -33,6 +33,7 @@ network_g:
 
 network_t:
   type: LossNetT
+  color_init_scale: 1.0  # as in the measured run
 
 path:
   pretrain_network_g: experiments/pretrained_models/BasicVSR/BasicVSR_Vimeo90K_BIx4-2a29695a.pth

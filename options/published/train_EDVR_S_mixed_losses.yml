@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
-# Fine-tune all layers of edvr-s-pixel in the stock EDVRModel, with the paper's three losses and a frozen T.
-# Run it with: python scripts/bundled_model/edvr_s/paper_losses.py mixed_edvr
+# Fine-tune all layers of edvr-s-pixel in the stock EDVRModel, with the paper's losses and the bundled T.
+# Run it with: python scripts/benchmarks/quality/mixing.py edvr recommended
 name: train_EDVR_S_mixed_losses
 model_type: EDVRModel
 scale: 4
@@ -17,21 +17,13 @@ datasets:
       type: lmdb
 
     num_frame: 5
-    gt_size: 128
+    gt_size: 80
     use_hflip: true
     use_rot: true
 
     num_worker_per_gpu: 0
-    batch_size_per_gpu: 1
+    batch_size_per_gpu: 2
     dataset_enlarge_ratio: 1
-
-  val:
-    name: DAVIS
-    type: ClipTestDataset
-    dataroot_gt: datasets/edvr_s/DAVIS_val
-    degradation: BI
-    num_frame: 5
-    padding: reflection_circle
 
 network_g:
   type: EDVR
@@ -46,43 +38,24 @@ path:
   pretrain_network_g: edvr-s-pixel
 
 train:
+  channels_last: true
+  ema_decay: 0.98
   optim_g:
     type: Adam
-    lr: !!float 1e-5
-    weight_decay: 0
+    lr: !!float 1e-4
     betas: [0.9, 0.99]
   scheduler:
     type: MultiStepLR
-    milestones: [200000]
+    milestones: [1000000]  # after the last iteration, so the learning rate stays constant
     gamma: 0.5
-
-  total_iter: 2000
-  warmup_iter: -1
-
+  total_iter: 800
   pixel_opt:
     type: HuberLoss
-    loss_weight: 50.0  # lower weights cause strong strokes and false outlines
-    delta: 0.01
+    loss_weight: 10.0
   perceptual_opt:
-    type: DiscriminativeSpaceLoss  # ContentMatchingLoss plus RelationMatchingLoss
-    path: ~  # the bundled T, or a net_t_*.pth
-    random_shift: 16  # reduces grid artifacts
-    content_weight: 1.0
-    relation_weight: 1.0
-    radius: 1
-    layers: [1, 2, 3, 4]
-    delta: 0.01
-
-val:
-  val_freq: 1000
-  save_img: false
-  metrics:
-    psnr:
-      type: calculate_psnr
-      crop_border: 8
-      test_y_channel: false
+    type: DiscriminativeSpaceLoss
 
 logger:
   print_freq: 100
-  save_checkpoint_freq: 250
+  save_checkpoint_freq: 400
   use_tb_logger: false

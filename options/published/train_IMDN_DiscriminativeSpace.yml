@@ -35,6 +35,7 @@ network_g:
 
 network_t:
   type: LossNetT
+  color_init_scale: 1.0  # as in the measured run
 
 path:
   pretrain_network_g: experiments/pretrained_models/imdn_x4.pth

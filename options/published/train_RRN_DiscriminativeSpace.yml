@@ -37,6 +37,7 @@ network_g:
 
 network_t:
   type: LossNetT
+  color_init_scale: 1.0  # as in the measured run
 
 path:
   pretrain_network_g: experiments/pretrained_models/rrn_x4.pth

@@ -28,7 +28,7 @@ cases:
     options:
       model_type: DiscriminativeSpaceModel
       host_model: SRModel
-      network_t: {type: LossNetT}
+      network_t: {type: LossNetT, color_init_scale: 1.0}
       datasets.train.num_frame: 3
       datasets.train.gt_frames: all
       train.init_t_iters: 500

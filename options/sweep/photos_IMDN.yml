@@ -93,7 +93,7 @@ cases:
       <<: *long
       model_type: DiscriminativeSpaceModel
       host_model: SRModel
-      network_t: {type: LossNetT}
+      network_t: {type: LossNetT, color_init_scale: 1.0}
       train.init_t_iters: 1000
       train.total_iter: 4000
       train.optim_t: &adam {type: Adam, lr: !!float 1e-4, betas: [0.9, 0.99]}

@@ -33,8 +33,7 @@ cases:
   From the T of the package:
     label: Paper's method, bundled start
     options:
-      path.pretrain_network_t: dlvr_plugin/losses/bundled_t.safetensors
-      network_t.num_feat_classifier: 64
+      path.pretrain_network_t: bundled_t
       train.init_t_iters: 0
       train.optim_t.lr: !!float 2e-4
       train.optim_g: &muon {type: Muon, lr: !!float 3e-4}

@@ -34,8 +34,7 @@ cases:
   From the T of the package:
     label: Bundled start, 300 iterations
     options: &from_package
-      path.pretrain_network_t: dlvr_plugin/losses/bundled_t.safetensors
-      network_t.num_feat_classifier: 64
+      path.pretrain_network_t: bundled_t
       train.init_t_iters: 0
       train.optim_t.lr: !!float 2e-4
       train.optim_g: {type: Muon, lr: !!float 3e-4}

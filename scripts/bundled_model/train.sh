@@ -2,7 +2,7 @@
 # Train a bundled model (SteadyNet, x4) on redistributable images. This takes 1 to 2 hours on one CPU core.
 # If it is interrupted, run the same command again to resume.
 # Usage: train.sh phone|photographs
-#   phone is for compressed video. photographs is for clean frames, and its loss network T is the bundled T.
+#   phone is for compressed video. photographs is for clean frames. Train it first, because phone starts from its T.
 # Output: experiments/bundled_MODEL/*.safetensors
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -49,7 +49,7 @@ if [ $model = phone ]; then
   without_t phone_textured 4000 "$(after phone_pretrained)" "${settings[@]}" train:optim_g:lr=0.003 \
     network_g:burn_in=6 datasets:train:{num_frame=5,batch_size_per_gpu=3,'interval_list=[1,2]'}
   settings+=(datasets:train:num_frame=4)
-  with_t phone 100 1500 "$(after phone_textured)" path:pretrain_network_t=dlvr_plugin/losses/bundled_t.safetensors \
+  with_t phone 100 1500 "$(after phone_textured)" "$(after photographs_long t)" \
     "${settings[@]}" network_g:burn_in=12
 else
   dlvr data prepare $data $data.lmdb --degradation BI
@@ -64,4 +64,3 @@ fi
 with_t ${model}_long 0 400 "$(after $model)" "$(after $model t)" "${settings[@]}" train:optim_g:lr=0.0005 \
   network_g:burn_in=40 datasets:train:batch_size_per_gpu=3
 dlvr export ${out}_long/models/net_g_latest.pth $out/$model.safetensors --force
-dlvr export ${out}_long/models/net_t_latest.pth $out/bundled_t.safetensors --half --force

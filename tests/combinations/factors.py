@@ -7,7 +7,7 @@ import covertable
 
 TOTAL_ITER, PERIOD = 6, 2  # of saving and validation
 FACTORS = {
-    'method': ['stock', 'paper', 'frozen', 'learned', 'adversarial'],
+    'method': ['stock', 'paper', 'frozen', 'learning', 'learned', 'adversarial'],
     'generator': ['window', 'recurrent', 'image'],
     'per_sequence': [False, True],
     'combined': [False, True],
@@ -32,7 +32,8 @@ _GENERATORS = {  # the model, the network, and a layer to freeze
 _LOSS_NETWORK = {'type': 'LossNetT', 'num_feat': [4, 4, 4, 4], 'num_feat_classifier': 4}
 _PER_SEQUENCE = {'bn_statistics': 'per_sequence'}
 _LOSSES = {
-    'frozen': {'type': 'DiscriminativeSpaceLoss', 'random_shift': 4},
+    'frozen': {'type': 'DiscriminativeSpaceLoss'},
+    'learning': {'type': 'DiscriminativeSpaceLoss', 'train_t': True, 'network_t': _LOSS_NETWORK, 'lr': 1e-3},
     'learned': {'type': 'LearnedPerceptualLoss'},
 }
 
@@ -96,7 +97,8 @@ def options_of(case, shared, validation=None):
     data = {'name': 'clips', 'type': 'ClipDataset', 'gt_size': 32, 'num_worker_per_gpu': 0, 'batch_size_per_gpu': 2}
     data |= {'num_frame': 1 if case.generator == 'image' and not has_t else 3, **_roots(shared)}
     data['io_backend'] = {'type': 'disk'}
-    has_window = has_t or case.generator == 'recurrent' or (case.method, case.generator) == ('frozen', 'window')
+    has_relation = case.method in ('frozen', 'learning') and case.generator == 'window'
+    has_window = has_t or has_relation or case.generator == 'recurrent'
     train = {
         'optim_g': {'type': 'Adam', 'lr': 1e-3},
         'scheduler': {'type': 'CosineAnnealingRestartLR', 'periods': [20], 'restart_weights': [1], 'eta_min': 0},

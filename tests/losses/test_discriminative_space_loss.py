@@ -21,7 +21,7 @@ def trained_t(tmp_path):
 
 def test_clip_loss_includes_content_and_relation_terms(trained_t):
     net, path = trained_t
-    loss = build_loss({'type': 'DiscriminativeSpaceLoss', 'path': str(path), 'relation_weight': 7.0}).train()
+    loss = build_loss({'type': 'DiscriminativeSpaceLoss', 'path': str(path), 'relation_weight': 7.0, 'random_shift': 0})
     output, gt = torch.rand(1, 4, 3, 64, 64, requires_grad=True), torch.rand(1, 4, 3, 64, 64)
     value, style = loss(output, gt)
     content, relation = FeatureMatching(relation_weight=7.0)(net.extract(output), net.extract(gt))
@@ -54,7 +54,7 @@ def test_single_frames_skip_relation_loss_and_log_once(trained_t, host_log):
 
 def test_random_shift_crops_output_and_ground_truth_at_same_offset(trained_t):
     net, path = trained_t
-    loss = build_loss({'type': 'DiscriminativeSpaceLoss', 'path': str(path), 'random_shift': 2})
+    loss = build_loss({'type': 'DiscriminativeSpaceLoss', 'path': str(path), 'random_shift': 2, 'flips': False})
     output, gt = torch.rand(2, 3, 64, 64), torch.rand(2, 3, 64, 64)
     value, _ = loss(output, gt)
     parts = [slice(start, start + 62) for start in (0, 1)]

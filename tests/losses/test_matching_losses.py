@@ -3,6 +3,7 @@ import torch
 from basicsr.losses import build_loss
 from basicsr.models import build_model
 
+from dlvr_plugin.archs import LossNetT
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.losses import (
     ContentMatchingLoss,
@@ -23,7 +24,10 @@ TERMS = ('ContentMatchingLoss', 'RelationMatchingLoss', 'HuberLoss')
 def test_frame_and_window_give_the_term_of_equation_six(name, batch, frames):
     output, gt = torch.rand(batch, 3, 32, 32, requires_grad=True), torch.rand(batch, frames, 3, 32, 32)
     expected = terms(output, *(gt[:, frames // 2 + step] for step in (-1, 0, 1)))[TERMS.index(name)]
-    value = build_loss({'type': name, 'loss_weight': 2})(output, gt) / 2
+    value = (
+        build_loss({'type': name, 'loss_weight': 2, **({} if name == 'HuberLoss' else {'random_shift': 0})})(output, gt)
+        / 2
+    )
     assert value.item() == pytest.approx(expected.item(), rel=1e-4)
     found, wanted = (torch.autograd.grad(each, output)[0] for each in (value, expected))
     assert (found - wanted).norm() < 1e-2 * wanted.norm()
@@ -66,24 +70,55 @@ def test_mixed_option_file_trains_the_stock_model_on_equation_six():
     model.optimize_parameters(1)
     frames, log = (model.output.detach(), *gt[:, 1:4].unbind(1)), model.get_current_log()
     torch.manual_seed(1)
-    content, relation, _ = terms(*shift_at_random(frames, 16))
+    content, relation, _ = terms(*shift_at_random(frames, 8, flip=True))
     assert log['l_percep'] == pytest.approx((content + relation).item(), abs=relation.item() / 100)
-    assert log['l_pix'] == pytest.approx(50 * terms(*frames)[2].item(), rel=1e-5)
+    assert log['l_pix'] == pytest.approx(opt['train']['pixel_opt']['loss_weight'] * terms(*frames)[2].item(), rel=1e-5)
 
 
 @pytest.mark.parametrize('name', ['DiscriminativeSpaceLoss', 'ContentMatchingLoss', 'RelationMatchingLoss'])
-def test_only_bare_defaults_log_the_measured_settings(name, host_log):
-    for changed in ({'random_shift': 16}, {'loss_weight': 0.1}, {'layers': [1, 2, 3]}):
-        build_loss({'type': name, **changed})
-    assert not [line for line in host_log if 'defaults' in line]
-    loss = build_loss({'type': name})
-    loss(torch.rand(1, 3, 32, 32), torch.rand(1, 3, 3, 32, 32))
-    (line,) = (line for line in host_log if 'defaults' in line)
-    assert (loss.loss_weight, loss.random_shift, list(loss.matching.layers)) == (1, 0, [1, 2, 3, 4])
-    assert f'{name} uses its defaults: loss_weight 1, random_shift 0 and layers [1, 2, 3, 4]' in line
-    train = read_options(REPOSITORY / 'options/published/train_EDVR_S_mixed_losses.yml')['train']
-    shift, weight = train['perceptual_opt']['random_shift'], train['pixel_opt']['loss_weight']
-    assert f'random_shift: {shift}, HuberLoss with loss_weight: {weight:g}, and {train["total_iter"]} iter' in line
+@pytest.mark.parametrize(('side', 'shift'), [(16, 0), (20, 4), (40, 8), (64, 16)])
+def test_default_shift_fits_the_crop_and_flips_it(name, side, shift):
+    output, gt = torch.rand(1, 3, side, side, requires_grad=True), torch.rand(1, 3, 3, side, side)
+    torch.manual_seed(3)
+    value, frames = build_loss({'type': name})(output, gt), torch.stack((output, *gt.unbind(1)))
+    torch.manual_seed(3)
+    LossNetT()  # building the loss has sampled the same numbers
+    numbers = torch.randint(4 * shift, (2,)).tolist() if shift else [0, 0]
+    for dim, number in zip((-2, -1), numbers, strict=True):
+        frames = frames.narrow(dim, number // 4, side - shift)
+        frames = frames.flip(dim) if number % 2 else frames
+    frames = frames.mT if numbers[0] % 4 > 1 else frames
+    content, relation, _ = terms(*frames)
+    expected = {'Con': content, 'Rel': relation, 'Dis': content + relation}[name[:3]]
+    assert value.item() == pytest.approx(expected.item(), rel=1e-4)
+
+
+def test_default_shift_leaves_no_fixed_pattern_in_the_gradient():
+    def pattern(loss):
+        total = 0
+        for _ in range(48):
+            gt = torch.nn.functional.interpolate(torch.rand(1, 3, 32, 32), size=64, mode='bicubic')
+            output = torch.nn.functional.avg_pool2d(gt, 3, 1, 1).requires_grad_()
+            loss(output, gt).backward()
+            total = total + output.grad[..., 16:48, 16:48].abs().reshape(-1, 8, 4, 8, 4).mean((0, 1, 3))
+        return total.std() / total.mean()
+
+    assert pattern(ContentMatchingLoss()) < pattern(ContentMatchingLoss(random_shift=0)) / 2
+
+
+def test_validation_with_the_default_shift_compares_whole_frames():
+    output, gt = torch.rand(1, 3, 64, 64, requires_grad=True), torch.rand(1, 3, 64, 64)
+    with torch.no_grad():
+        assert ContentMatchingLoss()(output, gt).item() == pytest.approx(terms(output, gt, gt, gt)[0].item(), rel=1e-4)
+
+
+@pytest.mark.parametrize(
+    'shapes',
+    [((1, 3, 32, 32), (1, 3, 48, 48)), ((2, 3, 32, 32), (1, 3, 32, 32)), ((1, 3, 3, 32, 32), (1, 5, 3, 32, 32))],
+)
+def test_other_shapes_are_rejected(shapes):
+    with pytest.raises(InvalidValueError, match='ContentMatchingLoss got the shapes'):
+        ContentMatchingLoss()(*map(torch.rand, shapes))
 
 
 @pytest.mark.parametrize('delta', [0.01, 0.1])

@@ -53,20 +53,24 @@ def seeded_weights(**arguments):
     return LossNetT(num_feat=(8, 8), num_feat_classifier=4, **arguments).state_dict()
 
 
-def test_default_color_init_scale_keeps_the_initialization_of_pytorch():
+def test_color_init_scale_of_one_keeps_the_initialization_of_pytorch():
     torch.manual_seed(3)
     expected = nn.Conv3d(3, 8, (1, 7, 7), bias=False).weight
-    assert torch.equal(seeded_weights()['extractor.0.conv.weight'], expected)
+    assert torch.equal(seeded_weights(color_init_scale=1)['extractor.0.conv.weight'], expected)
 
 
 @pytest.mark.parametrize('factor', [0, 0.2, 2])
 def test_color_init_scale_changes_only_the_color_differences_of_the_first_filters(factor):
-    default, scaled = seeded_weights(), seeded_weights(color_init_scale=factor)
+    default, scaled = seeded_weights(color_init_scale=1), seeded_weights(color_init_scale=factor)
     (red, green, blue), found = (each.pop('extractor.0.conv.weight').unbind(1) for each in (default, scaled))
     torch.testing.assert_close(sum(found), red + green + blue)
     torch.testing.assert_close(found[0] - found[1], factor * (red - green))
     torch.testing.assert_close(found[2] - found[1], factor * (blue - green))
     torch.testing.assert_close(scaled, default, atol=0, rtol=0)
+
+
+def test_default_color_init_scale_is_that_of_the_option_files():
+    torch.testing.assert_close(seeded_weights(), seeded_weights(color_init_scale=0.2), atol=0, rtol=0)
 
 
 def test_color_init_scale_has_no_effect_on_one_channel():

@@ -30,3 +30,14 @@ def test_crop_offset_is_uniform_and_shared_across_clips():
 def test_shift_equal_to_frame_size_is_rejected():
     with pytest.raises(ValueError, match='random_shift: 8 .*8x9'):
         shift_at_random([torch.rand(1, 1, 3, 8, 9)], 8)
+
+
+@pytest.mark.parametrize(('width', 'count'), [(4, 8), (5, 4)])
+def test_flips_give_every_symmetry_at_every_offset(width, count):
+    frame = torch.arange(4 * width).view(4, width)
+    crops = [frame[top : top + 2, left : left + width - 2] for top in (0, 1) for left in (0, 1)]
+    expected = [each.flip(dims) for each in crops for dims in ((), (0,), (1,), (0, 1))]
+    expected += [each.T for each in expected if count == 8]
+    found = {str(shift_at_random([frame], 2, flip=True)[0].tolist()) for _ in range(400)}
+    assert found == {str(each.tolist()) for each in expected}
+    assert len(found) == 4 * count

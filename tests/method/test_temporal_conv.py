@@ -10,7 +10,7 @@ def test_temporal_conv_matches_conv3d(num_frames, size):
     torch.manual_seed(0)
     conv = TemporalConv(3, 4, kernel_size=3, stride=2, padding=1).double()
     clip = torch.randn(2, 3, num_frames, *size, dtype=torch.float64, requires_grad=True)
-    result = conv(clip)
+    result = conv.add_up(conv.taps(clip.transpose(1, 2))).transpose(1, 2)
     expected = F.conv3d(clip, conv.weight, conv.bias, (1, 2, 2), 1)
     torch.testing.assert_close(result, expected)
     gradient = torch.randn_like(expected)

@@ -30,7 +30,7 @@ def options_for(method):
     opt['network_g'], opt['path'] = read_checkpoint(START)['description']['network'], {'pretrain_network_g': START}
     if method == 'paper':
         opt |= {'model_type': 'DiscriminativeSpaceModel', 'host_model': 'SRModel'}
-        opt['network_t'] = {'type': 'LossNetT', 'num_feat_classifier': 64}
+        opt['network_t'] = {'type': 'LossNetT'}
         opt['path']['pretrain_network_t'] = BUNDLED_T
         return {**opt, 'train': {**train, 'optim_t': dict(ADAM), 'init_t_iters': 0}}
     loss = {'type': 'LearnedPerceptualLoss', 'random_shift': 4} if method == 'loss' else None

@@ -13,8 +13,9 @@ from dlvr_plugin.core.basicsr_api import from_basicsr, get_logger
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.weights.checkpoint import read_checkpoint, write_checkpoint
 from dlvr_plugin.weights.held_losses import loss_states_of, restore_losses
+from dlvr_plugin.weights.loss_settings import keep_loss_settings, loss_settings_of, read_loss_settings
 
-_resuming: dict[int, list[Any]] = {}  # by the id of a model that is resuming: its saved losses, once they are found
+_resuming: dict[int, list[Any]] = {}  # by the id of a model that is resuming: its saved losses and their settings
 
 
 def install(model_class: type | None = None) -> None:
@@ -59,7 +60,8 @@ def _save(original: Callable[..., Any], self: Any, /, *args: Any, **kwargs: Any)
 def additions_to_state(model: Any) -> dict[str, Any]:
     """Return the entries of a training state that the wrapper of ``resume_training`` reads."""
     trained = None if hasattr(model, 'run_state') else _trained_names(model)  # the safeguards match tensors by name
-    return {key: value for key, value in (('losses', loss_states_of(model)), ('trained_g', trained)) if value}
+    additions = {'losses': loss_states_of(model), 'loss_settings': loss_settings_of(model), 'trained_g': trained}
+    return {key: value for key, value in additions.items() if value}
 
 
 def _trained_names(model: Any) -> list[str]:
@@ -77,13 +79,16 @@ def _resume(original: Callable[..., Any], self: Any, /, *args: Any, **kwargs: An
     try:
         if not states and (state := _find_state([*args, *kwargs.values()])) is not None:
             _check_frozen_layers(self, state)
-            states.append(state.get('losses', {}))  # now, because a fork may empty the state to free its memory
+            # Now, because a fork may empty the state to free its memory.
+            states += [state.get('losses', {}), read_loss_settings(self, state)]
         result = original(self, *args, **kwargs)
     finally:
         if is_outermost:
             del _resuming[id(self)]
     if is_outermost:
-        restore_losses(self, states[0] if states else {})
+        losses, settings = states or ({}, {})
+        restore_losses(self, losses)
+        keep_loss_settings(self, settings)
     return result
 
 

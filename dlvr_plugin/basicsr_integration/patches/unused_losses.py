@@ -1,8 +1,9 @@
-"""Connects ``run_checks.loss_use`` to the training loop of any script, by wrapping two methods of its model."""
+"""Connects ``run_checks.loss_use`` and ``training.loss_log`` to any script's loop, by wrapping its model's methods."""
 
 import atexit
 import functools
-from collections.abc import Sequence
+import weakref
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -10,14 +11,20 @@ from dlvr_plugin.core.run_resources import RUN_RESOURCES
 from dlvr_plugin.core.wrappers import Function, name_arguments, wrap
 from dlvr_plugin.run_checks.loss_sections import LossSection, find_loss_sections
 from dlvr_plugin.run_checks.loss_use import LossUse
+from dlvr_plugin.training.loss_log import log_learning_rates, loss_values
 
 
-def watch_losses(model: Any, sections: Sequence[LossSection]) -> None:
-    """Watch the model's losses from its first iteration until the run ends. ``sections`` precede the model's build."""
+def watch_losses(model: Any, sections: Sequence[LossSection], tb_logger: Any = None) -> None:
+    """Watch and log the model's losses until the run ends. ``sections`` precede the model's build."""
     _end_run_at_exit()
     with suppress(AttributeError, TypeError):  # the model need not be a BasicSR model
         steps = _Steps(LossUse(model, sections))
-        for name, adapter in (('optimize_parameters', steps.optimize), ('update_learning_rate', steps.schedule)):
+        adapters: dict[str, Function] = {
+            'optimize_parameters': steps.optimize,
+            'update_learning_rate': steps.schedule,
+            'get_current_log': functools.partial(steps.log, weakref.ref(model), tb_logger),
+        }
+        for name, adapter in adapters.items():
             if callable(method := getattr(model, name, None)):
                 setattr(model, name, wrap(method, adapter))
 
@@ -61,6 +68,14 @@ class _Steps:
                 self._use.after_step(self._current_iter)
             self._start(original, args, kwargs)
         return original(*args, **kwargs)
+
+    def log(self, find_model: Function, tb_logger: Any, original: Function, /, *args: Any, **kwargs: Any) -> Any:
+        values, model = original(*args, **kwargs), find_model()
+        if not isinstance(values, Mapping) or hasattr(model, 'run_state'):  # the safeguards complete the log
+            return values
+        log_learning_rates(tb_logger, model, self._current_iter)
+        # A fork may log in only one process, so the values are not averaged.
+        return {**values, **found} if (found := loss_values(model)) else values
 
     def _start(self, method: Function, args: tuple[Any, ...], kwargs: dict[str, Any]) -> int:
         """Return the iteration of a call. Forks add other arguments, such as a gradient scaler, or pass none."""

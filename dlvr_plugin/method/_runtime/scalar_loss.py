@@ -11,7 +11,7 @@ from dlvr_plugin.core.versions import exclude_from_graphs
 
 
 class ScalarLoss(Tensor):
-    """A scalar loss tensor that can also be unpacked as ``(loss, None)``.
+    """A scalar loss tensor that can also be unpacked and indexed as ``(loss, None)``.
 
     BasicSR expects a perceptual loss to return a ``(perceptual, style)`` tuple. In all other respects, this is a plain
     tensor: it prints like one, and operations, copies and saved files contain plain tensors.
@@ -26,6 +26,9 @@ class ScalarLoss(Tensor):
     def __iter__(self) -> Iterator[Tensor | None]:
         """Yield the perceptual loss, and None for the style loss."""
         return iter((self.as_subclass(Tensor), None))
+
+    def __getitem__(self, index: Any) -> Any:
+        return tuple(self)[index] if isinstance(index, (int, slice)) else self.as_subclass(Tensor)[index]
 
     def __repr__(self) -> str:  # type: ignore[override]
         return repr(self.as_subclass(Tensor))

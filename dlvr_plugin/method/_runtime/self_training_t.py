@@ -8,8 +8,13 @@ from torch import Tensor, nn
 from torch.optim.adam import adam
 
 from dlvr_plugin.core.versions import has_fused_adam
-from dlvr_plugin.method.paper.loss_network import LossNetwork
+from dlvr_plugin.method._tensors.weighted_mean import weighted_mean
+from dlvr_plugin.method.paper.loss_network import JointPass, LossNetwork
+from dlvr_plugin.method.paper.sequence_loss import cross_entropies
 from dlvr_plugin.method.recipes.random_shift import ShiftByStep
+
+BETAS = (0.9, 0.99)
+"""The decay rates of Adam's moments in the option files of the paper's method."""
 
 _EPS = 1e-8
 
@@ -19,20 +24,19 @@ class SelfTrainingT(nn.Module):
 
     The optimizer state is stored in buffers, so it is included in ``state_dict()`` and moves between devices with T.
 
-    T always normalizes with batch statistics. Its running statistics are removed, because they would differ between
-    processes, and a non-finite batch would corrupt them.
-
     Args:
         net_t: The loss network.
         lr: Learning rate.
         betas: Decay rates of Adam's moments.
         is_shared: If True, all processes of a distributed run train one T. Otherwise, each process trains its own.
         name: The encoded name of T's recipe, to save with the state.
+        keeps_statistics: If False, T's running statistics are removed, so it always normalizes with batch statistics.
     """
 
     exp_avg: Tensor
     exp_avg_sq: Tensor
     steps: Tensor
+    last_logits: tuple[Tensor, Tensor, Tensor | None] | None = None  # of real and fake patches, and their mask
 
     def __init__(
         self,
@@ -42,14 +46,15 @@ class SelfTrainingT(nn.Module):
         *,
         is_shared: bool = True,
         name: Tensor | None = None,
+        keeps_statistics: bool = False,
     ) -> None:
         super().__init__()
         self.net_t, self.lr, self.betas, self.is_shared = net_t, lr, betas, is_shared
         for norm in net_t.modules():
-            if isinstance(norm, nn.BatchNorm3d):
+            if isinstance(norm, nn.BatchNorm3d) and not keeps_statistics:
                 norm.track_running_stats = False
                 norm.running_mean = norm.running_var = norm.num_batches_tracked = None
-        size = sum(each.numel() for each in net_t.parameters())
+        size = sum(each.numel() for each in self._trained())
         self.register_buffer('exp_avg', torch.zeros(size))
         self.register_buffer('exp_avg_sq', torch.zeros(size))
         self.register_buffer('steps', torch.zeros((), dtype=torch.int64))
@@ -60,6 +65,9 @@ class SelfTrainingT(nn.Module):
 
     def __setstate__(self, state: dict[str, object]) -> None:
         super().__setstate__({'is_shared': True, **state, '_shift': ShiftByStep()})  # 0.4 pickled neither
+
+    def _trained(self) -> list[Tensor]:
+        return [each for each in self.net_t.parameters() if each.requires_grad]
 
     @property
     def is_untrained(self) -> bool:
@@ -79,14 +87,18 @@ class SelfTrainingT(nn.Module):
         self._shift.follow(self.steps)
         return self._shift.offsets(largest, self.steps)
 
-    def learn(self, loss: Tensor, *, retain_graph: bool = False) -> None:
-        """Average the gradients across processes and take an Adam step, unless they are zero or not finite."""
-        parameters: list[Tensor] = list(self.net_t.parameters())
+    def learn(self, joint: JointPass, mask: Tensor | None = None, *, retain_graph: bool = False) -> None:
+        """Take an Adam step on equation 1, unless its gradient is zero or not finite. ``mask`` selects the logits.
+
+        The gradients are averaged across processes.
+        """
+        real, fake = cross_entropies(joint.real_logits, joint.fake_logits, mask)
+        self.last_logits = joint.real_logits.detach(), joint.fake_logits.detach(), mask
+        parameters = self._trained()
+        found = torch.autograd.grad(real + fake, parameters, retain_graph=retain_graph, allow_unused=True)
+        parts = (torch.zeros_like(x) if each is None else each for x, each in zip(parameters, found, strict=True))
         # One vector needs the fewest kernels, and its parts have the strides that fused Adam requires.
-        gradient = torch.cat([each.reshape(-1) for each in torch.autograd.grad(loss, parameters, None, retain_graph)])
-        if self._world_size() > 1:
-            dist.all_reduce(gradient)
-            gradient /= self._world_size()
+        gradient = self.averaged(torch.cat([each.reshape(-1) for each in parts]))
         norm = gradient.dot(gradient)  # also overflows for finite gradients whose squares would corrupt the moments
         is_usable = norm.isfinite() & (norm > 0)  # stays a tensor, because a Python condition would wait for the GPU
         self._shift.follow(self.steps)
@@ -96,12 +108,28 @@ class SelfTrainingT(nn.Module):
             self.steps.add_(is_usable)
         self._shift.advance(self.steps)
 
+    def averaged(self, tensor: Tensor) -> Tensor:
+        """Average a tensor in place across the processes that share T, and return it."""
+        if self._world_size() > 1:
+            dist.all_reduce(tensor)
+            tensor /= self._world_size()
+        return tensor
+
+    def last_scores(self) -> tuple[Tensor, Tensor] | None:
+        """Return T's loss and its accuracy in [0, 1] before the last step. They are computed only when asked for."""
+        if self.last_logits is None:
+            return None
+        real, fake, mask = self.last_logits
+        correct = ((real > 0).to(real.dtype) + (fake < 0)) / 2
+        accuracy = correct if mask is None else weighted_mean(correct, mask)
+        return torch.add(*cross_entropies(real, fake, mask)), accuracy.mean()
+
     def _fused_adam(self, parameters: list[Tensor], gradient: Tensor, is_usable: Tensor) -> None:
         adam(
             parameters,
-            _split_like(gradient, parameters),
-            _split_like(self.exp_avg, parameters),
-            _split_like(self.exp_avg_sq, parameters),
+            split_like(gradient, parameters),
+            split_like(self.exp_avg, parameters),
+            split_like(self.exp_avg_sq, parameters),
             [],
             list(self.steps.expand(len(parameters)).float().unbind()),
             fused=True,
@@ -117,18 +145,19 @@ class SelfTrainingT(nn.Module):
 
     def _plain_adam(self, parameters: list[Tensor], gradient: Tensor, is_usable: Tensor) -> None:
         """Take the same step without the fused kernel. PyTorch's other Adam implementations cannot skip a step."""
-        gradient = gradient.masked_fill(~is_usable, 0)
-        self.exp_avg.lerp_(gradient, (1 - self.betas[0]) * is_usable.float())
-        self.exp_avg_sq.lerp_(gradient.square(), (1 - self.betas[1]) * is_usable.float())
-        first, second = (1 - beta ** (self.steps.float() + 1) for beta in self.betas)
-        change = self.exp_avg * (self.lr * is_usable / first) / ((self.exp_avg_sq / second).sqrt() + _EPS)
-        for parameter, part in zip(parameters, _split_like(change, parameters), strict=True):
+        gradient, factor = gradient.masked_fill(~is_usable, 0), is_usable.to(gradient.dtype)
+        self.exp_avg.lerp_(gradient, (1 - self.betas[0]) * factor)
+        self.exp_avg_sq.lerp_(gradient.square(), (1 - self.betas[1]) * factor)
+        first, second = (1 - beta ** (self.steps.to(gradient.dtype) + 1) for beta in self.betas)
+        change = self.exp_avg * (self.lr * factor / first) / ((self.exp_avg_sq / second).sqrt() + _EPS)
+        for parameter, part in zip(parameters, split_like(change, parameters), strict=True):
             parameter.sub_(part)
 
     def _world_size(self) -> int:
         return dist.get_world_size() if self.is_shared and dist.is_available() and dist.is_initialized() else 1
 
 
-def _split_like(flat: Tensor, parameters: list[Tensor]) -> list[Tensor]:
+def split_like(flat: Tensor, parameters: list[Tensor]) -> list[Tensor]:
+    """Return views of a vector with the shapes of the tensors that it has joined."""
     parts = cast(list[Tensor], flat.split([each.numel() for each in parameters]))
     return [part.view_as(each) for part, each in zip(parts, parameters, strict=True)]

@@ -9,16 +9,16 @@ from collections.abc import Sequence
 from typing import Annotated, Literal, NamedTuple, cast, get_args
 
 import torch
-import torch.nn.functional as F
 from torch import Tensor, nn
 
 from dlvr_plugin.core.declarations import CHANNELS, FREE, NOT_EMPTY, NOT_NEGATIVE, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.method._tensors.layout import safe_layout
-from dlvr_plugin.method._tensors.masks import mask_at, masked_batch_norm
+from dlvr_plugin.method._tensors.masks import mask_at
+from dlvr_plugin.method.paper.plain_layers import is_plain, is_plain_conv
+from dlvr_plugin.method.paper.spatial_block import Norm, SpatialBlock, call_on_clips
 from dlvr_plugin.method.paper.temporal_conv import TemporalConv
 
-Norm = Literal['batch', 'frozen', 'sync']
 BNStatistics = Literal['joint', 'per_sequence']
 Fake = Literal['mixed', 'generated']
 Channels = Annotated[int, CHANNELS]
@@ -41,58 +41,8 @@ class JointPass(NamedTuple):
     fake_logits: Tensor
 
 
-class SpatialBlock(nn.Module):
-    """An optional LeakyReLU, a (1, k, k) convolution with stride (1, s, s), and batch norm.
-
-    The kernel has no temporal extent, so it is applied per frame as a 2D convolution, which is faster and gives the
-    same result. The weight keeps its 5D shape. The convolution has no bias, because batch norm would cancel it.
-    """
-
-    def __init__(
-        self,
-        num_in_ch: int,
-        num_out_ch: int,
-        kernel_size: int,
-        negative_slope: float | None,
-        norm: Norm,
-        stride: int = 2,
-    ) -> None:
-        super().__init__()
-        self.negative_slope = negative_slope
-        padding = kernel_size // 2
-        self.conv = nn.Conv3d(
-            num_in_ch, num_out_ch, (1, kernel_size, kernel_size), (1, stride, stride), (0, padding, padding), bias=False
-        )
-        self.norm = nn.SyncBatchNorm(num_out_ch) if norm == 'sync' else nn.BatchNorm3d(num_out_ch)
-
-    def forward(self, *clips: Tensor, mask: Tensor | None = None) -> Tensor:
-        """Apply the block to several clips, computing batch norm statistics over all of them.
-
-        Each clip has shape (B, T_i, C_in, H, W), and the output has shape (B, sum(T_i), C_out, H/s, W/s). Passing the
-        clips separately avoids computing input gradients for clips that do not require them. A mask of T's input
-        frames (B, sum(T_i), 1, ...) excludes positions from the statistics, and zeroes their features.
-        """
-        parts = [self._convolve(clip) for clip in clips]
-        features = torch.cat(parts, dim=1) if len(parts) > 1 else parts[0]
-        if mask is not None:
-            return masked_batch_norm(features, mask, self.norm)
-        # (B*T, C, 1, h, w) has the same batch statistics as (B, C, T, h, w).
-        normalized = self.norm(features.flatten(0, 1).unsqueeze(2)).squeeze(2)
-        return normalized.unflatten(0, features.shape[:2])
-
-    def _convolve(self, clip: Tensor) -> Tensor:
-        if self.negative_slope is not None:
-            clip = F.leaky_relu(clip, self.negative_slope)
-        weight = self.conv.weight.squeeze(2)  # (C_out, C_in, 1, k, k) -> (C_out, C_in, k, k)
-        frames = safe_layout(clip.flatten(0, 1))  # (B, T, C, H, W) -> (B*T, C, H, W)
-        if frames.device.type == 'cpu' and self.conv.stride[-1] == 1:
-            frames = frames.to(memory_format=torch.channels_last)  # much faster on large maps; later blocks inherit it
-        features = F.conv2d(frames, weight, stride=self.conv.stride[1:], padding=self.conv.padding[1:])
-        return features.unflatten(0, clip.shape[:2])
-
-
 class LossNetwork(nn.Module):
-    """The interface of all loss networks. A subclass defines the attributes below, ``_features`` and ``forward``.
+    """The interface of all loss networks. A subclass defines the attributes below, ``extract`` and ``forward``.
 
     ``forward`` returns a ``JointPass``, and has the arguments of ``LossNetT.forward``.
 
@@ -110,6 +60,11 @@ class LossNetwork(nn.Module):
     def num_layers(self) -> int:
         """The number of layers in the feature extractor."""
         return len(self.extractor)
+
+    @property
+    def mixes_frames(self) -> bool:
+        """True if, in evaluation mode, a frame's features can depend on the other frames of its sequence."""
+        return False
 
     def extract(self, *clips: Tensor, clip: Tensor | None = None) -> tuple[Tensor, ...]:
         """Run the feature extractor F.
@@ -165,6 +120,10 @@ class LossNetT(LossNetwork):
     default configuration has 5,099,073 parameters. Features are taken after batch norm and before the next LeakyReLU.
     ``extract`` and ``matched_features`` are inherited from ``LossNetwork``.
 
+    The layers are ``extractor[j].conv``, ``extractor[j].norm`` and ``classifier[i]``. They accept hooks and
+    parametrizations, and they or a whole ``extractor[j]`` can be replaced. A changed layer is called with tensors
+    (B, C, T, h, w), like ``nn.Conv3d``. Unchanged layers are computed in a faster way that gives the same result.
+
     Args:
         num_in_ch: Number of input channels.
         num_feat: Number of output channels of each feature extractor layer.
@@ -174,7 +133,7 @@ class LossNetT(LossNetwork):
             and 'sync' synchronizes statistics across processes (GPU only).
         color_init_scale: Factor for the color part of the first layer's random initial filters, which is their
             deviation from the mean over the input channels. 1 is PyTorch's initialization, and 0 gives filters that
-            only see brightness. A low value reduces colored artifacts. It has no effect on loaded weights.
+            only see brightness. The default reduces colored artifacts. It has no effect on loaded weights.
 
     Raises:
         InvalidValueError: If ``norm`` is unknown or an argument is out of range.
@@ -191,7 +150,7 @@ class LossNetT(LossNetwork):
         num_feat_classifier: Channels = 256,
         negative_slope: Annotated[float, NOT_NEGATIVE] = 0.1,
         norm: Norm = 'batch',
-        color_init_scale: Annotated[float, NOT_NEGATIVE, FREE] = 1.0,
+        color_init_scale: Annotated[float, NOT_NEGATIVE, FREE] = 0.2,
     ) -> None:
         check_arguments(LossNetT, locals())
         super().__init__()
@@ -228,10 +187,15 @@ class LossNetT(LossNetwork):
                     module.eval()
         return self
 
+    @property
+    def mixes_frames(self) -> bool:
+        """True if F has a temporal kernel, or a layer such as ``nn.GroupNorm`` that may combine frames."""
+        return not all(isinstance(each, SpatialBlock) and each.is_per_frame for each in self.extractor)
+
     def _features(self, clips: Sequence[Tensor], mask: Tensor | None = None) -> tuple[Tensor, ...]:
         features, inputs = [], clips
-        for block in self.extractor:
-            feature = block(*inputs, mask=mask)  # the first block joins the clips in time
+        for block in self.extractor:  # the first block joins the clips in time
+            feature = block(*inputs, mask=mask) if isinstance(block, SpatialBlock) else call_on_clips(block, inputs)
             features.append(feature)
             inputs = [feature]
         return tuple(features)
@@ -253,7 +217,16 @@ class LossNetT(LossNetwork):
         Raises:
             InvalidValueError: If the feature map is smaller than 2x2.
         """
-        return self._logits(self._taps(deepest))
+        if self._has_plain_classifier():
+            return self._logits(self._taps(deepest))
+        return self.classifier(safe_layout(deepest.transpose(1, 2)))
+
+    def _has_plain_classifier(self) -> bool:
+        """Return True if ``_taps`` can stand in for the classifier's first two layers."""
+        layers = self.classifier
+        if not is_plain(layers, nn.Sequential) or len(layers) < 2:
+            return False
+        return is_plain(layers[0], nn.LeakyReLU, nn.Identity) and is_plain_conv(layers[1], TemporalConv)
 
     def _taps(self, deepest: Tensor) -> Tensor:
         """Compute the partial outputs of the classifier's first 3D convolution.
@@ -274,9 +247,11 @@ class LossNetT(LossNetwork):
 
         The input has shape (B, T, 3, C, h, w), and the returned logits have shape (B, 1, T, h, w).
         """
-        _, conv, activation, last = self.classifier
-        features = activation(cast(TemporalConv, conv).add_up(taps))
-        return last(safe_layout(features.transpose(1, 2)))  # (B, T, C, h, w) -> (B, C, T, h, w)
+        _, conv, *others = self.classifier
+        features = cast(TemporalConv, conv).add_up(taps).transpose(1, 2)  # (B, T, C, h, w) -> (B, C, T, h, w)
+        for layer in others:
+            features = layer(safe_layout(features))
+        return features
 
     def forward(
         self,
@@ -301,7 +276,8 @@ class LossNetT(LossNetwork):
             radius: Temporal radius N, at least 0.
             bn_statistics: 'joint' runs the feature extractor once on all frames, so real and fake sequences share
                 batch norm statistics and no frame is processed twice. 'per_sequence' runs it separately on the real
-                and fake sequences, and returns features of shape (B*S, L, ...) and (B*S, 1, ...).
+                and fake sequences, and returns features of shape (B*S, L, ...) and (B*S, 1, ...). If F mixes frames,
+                'joint' runs it on one batch of both kinds of sequences, and also returns those shapes.
             fake: Type of fake sequence: 'mixed', or 'generated' for windows of only generated frames, which requires
                 K = T. None selects 'generated' if K = T, and 'mixed' otherwise.
             mask: 1 for the pixels that count and 0 for the others, (B, T, 1, H, W). The masked pixels of both clips
@@ -337,16 +313,28 @@ class LossNetT(LossNetwork):
             raise InvalidValueError(
                 f'A mask requires {num_gt} generated frames and joint statistics, got {num_gen} and {bn_statistics!r}.'
             )
-        if bn_statistics == 'per_sequence':
-            if num_gen > num_fake:
-                raise InvalidValueError(
-                    f'bn_statistics: per_sequence requires a full temporal window around every generated frame, but '
-                    f'{num_gen - num_fake} of the {num_gen} generated frames are too close to the ends of the clip. '
-                    'Use bn_statistics: joint instead.'
-                )
-            return self._separate_passes(ground_truth, generated, radius)
-        if bn_statistics != 'joint':
+        if bn_statistics not in get_args(BNStatistics):
             raise InvalidValueError(f'bn_statistics must be joint or per_sequence, got {bn_statistics!r}.')
+        if bn_statistics == 'joint' and not self.mixes_frames:
+            return self._pass_over_frames(ground_truth, generated, radius, num_fake, mask)
+        subject = 'A loss network that mixes frames' if self.mixes_frames else 'bn_statistics: per_sequence'
+        if num_gen > num_fake:
+            raise InvalidValueError(
+                f'{subject} requires a full temporal window around every generated frame, but {num_gen - num_fake} of '
+                f'the {num_gen} generated frames are too close to the ends of the clip. Remove edge_frames, or use '
+                'bn_statistics: joint with an unchanged LossNetT.'
+            )
+        if mask is not None:
+            raise InvalidValueError(
+                f'{subject} does not support a mask. Remove the mask, or use an unchanged LossNetT.'
+            )
+        return self._pass_over_sequences(ground_truth, generated, radius, is_joint=bn_statistics == 'joint')
+
+    def _pass_over_frames(
+        self, ground_truth: Tensor, generated: Tensor, radius: int, num_fake: int, mask: Tensor | None
+    ) -> JointPass:
+        """Run F once on each frame, and assemble the sequences from the features."""
+        num_gt, num_gen = ground_truth.shape[1], generated.shape[1]
         if mask is None:  # subclasses may override these methods without that argument
             features = self.extract(ground_truth, generated)
             matched = self.matched_features(features)
@@ -356,17 +344,24 @@ class LossNetT(LossNetwork):
             matched = self.matched_features(features, mask)
         gt_features = tuple(feature[:, :num_gt] for feature in matched)
         gen_features = tuple(feature[:, num_gt:] for feature in matched)
-        # Sequences overlap, so the classifier's first convolution is computed once per frame and shared.
-        gt_taps, gen_taps = self._taps(features[-1]).split((num_gt, num_gen), dim=1)
+        # Sequences overlap, so the plain classifier's first convolution is computed once per frame and shared.
+        is_shared = self._has_plain_classifier() and type(self).classify is LossNetT.classify
+        of_gt, of_gen = (self._taps(features[-1]) if is_shared else features[-1]).split((num_gt, num_gen), dim=1)
         skipped = (num_gen - num_fake) // 2
-        gen_taps = gen_taps[:, skipped : skipped + num_fake]
-        sequences = torch.cat((windows(gt_taps, radius), fake_windows(gt_taps, gen_taps, radius)))
-        return JointPass(gt_features, gen_features, *self._logits(sequences).chunk(2))
+        of_gen = of_gen[:, skipped : skipped + num_fake]
+        sequences = torch.cat((windows(of_gt, radius), fake_windows(of_gt, of_gen, radius)))
+        logits = self._logits(sequences) if is_shared else self.classify(sequences)
+        return JointPass(gt_features, gen_features, *logits.chunk(2))
 
-    def _separate_passes(self, ground_truth: Tensor, generated: Tensor, radius: int) -> JointPass:
-        """Run F on the real and on the fake sequences, each with its own batch statistics."""
-        real = self.extract(windows(ground_truth, radius))
-        fake = self.extract(fake_windows(ground_truth, generated, radius))
+    def _pass_over_sequences(
+        self, ground_truth: Tensor, generated: Tensor, radius: int, *, is_joint: bool
+    ) -> JointPass:
+        """Run F on the real and on the fake sequences. Unless ``is_joint``, each has its own batch statistics."""
+        sequences = windows(ground_truth, radius), fake_windows(ground_truth, generated, radius)
+        if is_joint:
+            real, fake = zip(*(each.chunk(2) for each in self.extract(torch.cat(sequences))), strict=True)
+        else:
+            real, fake = map(self.extract, sequences)
         middle = tuple(feature[:, radius : radius + 1] for feature in self.matched_features(fake))
         logits = self.classify(torch.cat((real[-1], fake[-1])))  # C has no batch norm, so one call serves both
         return JointPass(self.matched_features(real), middle, *logits.chunk(2))

@@ -12,16 +12,15 @@ from torch import Tensor, nn
 
 
 class TemporalConv(nn.Conv3d):
-    """A 3D convolution with kernel size (3, k, k), stride (1, s, s) and padding (1, p, p)."""
+    """A 3D convolution with kernel size (3, k, k), stride (1, s, s) and padding (1, p, p).
+
+    ``add_up(taps(x))`` gives the result of ``forward``, with the time axis before the channels.
+    """
 
     def __init__(self, in_channels: int, out_channels: int, kernel_size: int, stride: int, padding: int) -> None:
         super().__init__(
             in_channels, out_channels, (3, kernel_size, kernel_size), (1, stride, stride), (1, padding, padding)
         )
-
-    def forward(self, clip: Tensor) -> Tensor:
-        """Convolve sequences (B, C_in, T, h, w) to (B, C_out, T, h', w')."""
-        return self.add_up(self.taps(clip.transpose(1, 2))).transpose(1, 2)
 
     def taps(self, frames: Tensor) -> Tensor:
         """Apply each of the 3D kernel's three temporal slices to every frame as a 2D convolution.

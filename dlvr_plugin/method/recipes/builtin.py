@@ -33,7 +33,8 @@ EXCESS = Term(function=excess_penalty, weight='excess_weight')
 
 POINTWISE = Recipe(
     name='pointwise',
-    network=partial(LossNetT, num_feat=RANDOM_T_CHANNELS, num_feat_classifier=CLASSIFIER_CHANNELS),
+    # This recipe also serves channels that are not colors, so its initial filters are not made gray.
+    network=partial(LossNetT, num_feat=RANDOM_T_CHANNELS, num_feat_classifier=CLASSIFIER_CHANNELS, color_init_scale=1),
     pretrained=bundled_network,
     layers=(1, 2, 3, 4),
     matching_scale=MATCHING_SCALE,

@@ -15,7 +15,9 @@ from dlvr_plugin.method._tensors.inputs import MIN_SIZE, Clips
 _TABLE_GROWTH = 128  # steps
 
 
-def shift_at_random(clips: Sequence[Tensor], largest: int, generator: torch.Generator | None = None) -> list[Tensor]:
+def shift_at_random(
+    clips: Sequence[Tensor], largest: int, generator: torch.Generator | None = None, *, flip: bool = False
+) -> list[Tensor]:
     """Crop all clips at the same random offset to reduce grid artifacts.
 
     The loss network's strided convolutions always start at the first pixel, so the gradient magnitude at an output
@@ -29,6 +31,7 @@ def shift_at_random(clips: Sequence[Tensor], largest: int, generator: torch.Gene
         largest: Total number of rows and of columns to remove. The top and left offsets are sampled independently from
             0 to ``largest - 1``. With 0, the clips are returned unchanged and no random numbers are consumed.
         generator: Random generator to use if no ``shared_generator`` is active. Defaults to PyTorch's global generator.
+        flip: Whether to also flip the clips at random, and to transpose square ones.
 
     Returns:
         The cropped clips, each (..., H - largest, W - largest).
@@ -38,13 +41,32 @@ def shift_at_random(clips: Sequence[Tensor], largest: int, generator: torch.Gene
     """
     if largest == 0:
         return list(clips)
-    height, width = clips[0].shape[-2:]
+    check_shift(clips[0], largest)
+    generator = shared_generator() or generator
+    if flip:
+        return crop_and_flip(clips, lambda limit: _sent_to(clips[0].device, _sample_offsets(limit, generator)), largest)
+    (top, left), (height, width) = _sample_offsets(largest, generator).tolist(), clips[0].shape[-2:]
+    return [clip[..., top : top + height - largest, left : left + width - largest] for clip in clips]
+
+
+def check_shift(frames: Tensor, largest: int) -> None:
+    """Raise InvalidValueError if a shift would leave nothing of frames (..., H, W)."""
+    height, width = frames.shape[-2:]
     if min(height, width) <= largest:
         raise InvalidValueError(
             f'random_shift: {largest} is too large for {height}x{width} frames. Reduce it or increase gt_size.'
         )
-    top, left = _sample_offsets(largest, shared_generator() or generator).tolist()
-    return [clip[..., top : top + height - largest, left : left + width - largest] for clip in clips]
+
+
+def fitting_shift(side: int, smallest: int) -> int:
+    """Return the default shift for frames whose shorter side has ``side`` pixels, and a T that needs ``smallest``.
+
+    It removes at most a quarter of the side. It is a power of two, so that it covers each of T's strides uniformly.
+
+    >>> [fitting_shift(side, 16) for side in (256, 64, 63, 32, 24, 17)]
+    [16, 16, 8, 8, 4, 0]
+    """
+    return next((each for each in (16, 8, 4, 2) if each <= side // 4 and each <= side - smallest), 0)
 
 
 def crop(clip: Tensor, offsets: Tensor, largest: int, *, flip: bool = False) -> Tensor:
@@ -63,6 +85,22 @@ def crop_alike(clips: Sequence[Tensor], offsets: Tensor, largest: int, *, flip: 
         return kept.where(2 * offset < largest, kept.flip(0)) if flip else kept
 
     return _select(clips, *map(positions, clips[0].shape[-2:], offsets))
+
+
+def crop_and_flip(clips: Sequence[Tensor], sample: Callable[[int], Tensor], largest: int) -> list[Tensor]:
+    """Crop clips as ``crop_alike`` does, and apply one of the eight symmetries of a square, or four of a rectangle.
+
+    T's filters prefer some directions, which the generator would draw as hatching. ``sample(n)`` returns two random
+    integers below n, on the device of the clips.
+    """
+    numbers, (height, width) = sample(4 * largest), clips[0].shape[-2:]
+
+    def positions(side: int, number: Tensor) -> Tensor:
+        kept = number // 4 + torch.arange(side - largest, device=numbers.device)
+        return kept.where(number % 2 == 0, kept.flip(0))
+
+    indices = positions(height, numbers[0])[:, None] * width + positions(width, numbers[1])
+    return _gather(clips, indices.where(numbers[0] % 4 < 2, indices.T) if height == width else indices)
 
 
 def crop_unmasked(clips: Clips, sample: Callable[[int], Tensor], largest: int, *, flip: bool = False) -> Clips:
@@ -95,7 +133,10 @@ def crop_unmasked(clips: Clips, sample: Callable[[int], Tensor], largest: int, *
 
 
 def _select(clips: Sequence[Tensor], rows: Tensor, columns: Tensor) -> list[Tensor]:
-    indices = rows[..., None] * clips[0].shape[-1] + columns[..., None, :]
+    return _gather(clips, rows[..., None] * clips[0].shape[-1] + columns[..., None, :])
+
+
+def _gather(clips: Sequence[Tensor], indices: Tensor) -> list[Tensor]:
     size, flat = indices.shape[-2:], indices.flatten(-2)
     return [clip.flatten(-2).gather(-1, flat.expand(*clip.shape[:-2], -1)).unflatten(-1, size) for clip in clips]
 

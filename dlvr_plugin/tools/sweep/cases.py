@@ -194,6 +194,7 @@ class _Planner:
                 problem = f'manual_seed: {as_yaml(given)} has no effect. List the seeds under seeds instead.'
                 log_once(str(self._error(at, problem)))
         self._kept.keep_decay(case, training)
+        self._kept.pin_color(case, training)
         name = f'{self._name}_{suffix}'
         training.set(('manual_seed',), seed, document.place(('seeds', self._seeds.index(seed))))
         training.set(('name',), name, document.place(('name',)))

@@ -1,9 +1,11 @@
 """Keeps the settings with which a sweep has started, if the included option files have since replaced them."""
 
 from collections.abc import Mapping, Sequence
+from inspect import signature
 from typing import Any
 
 from dlvr_plugin.clips.clip_folders import log_once
+from dlvr_plugin.method.paper.loss_network import LossNetT
 from dlvr_plugin.options.problems import value_at
 from dlvr_plugin.tools.sweep.option_changes import ChangedOptions
 from dlvr_plugin.tools.sweep.sweep_folder import FILE_NAME, Sweep
@@ -15,6 +17,13 @@ _DECAY, _COLOR = ('train', 'ema_decay'), ('network_t', 'color_init_scale')
 _TYPE, _SHIFT = ('network_t', 'type'), ('train', 'discriminative_opt', 'random_shift')
 _REPLACED_SHIFT = 16  # of the base file of the paper's tables, up to version 0.10
 _SECTIONS_OF_T = ('discriminative_opt', 'adversarial_opt')
+
+
+def with_color(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a run's options with ``color_init_scale``. Only sweeps up to version 0.11 omit it, whose default was 1."""
+    if value_at(options, _TYPE) != 'LossNetT':
+        return dict(options)
+    return {**options, 'network_t': {**options['network_t'], _COLOR[1]: options['network_t'].get(_COLOR[1], 1.0)}}
 
 
 class KeptSettings:
@@ -58,7 +67,7 @@ class KeptSettings:
         kept = []
         if value_at(recorded, _COLOR) is None:
             base.remove(_COLOR)
-            kept.append("T's default initialization")
+            kept.append("T's earlier initialization")
         # A new case must not inherit the first run's override, so it asks all earlier runs.
         asked = earlier if is_new else [recorded]
         for key in (('train', section, 'bn_statistics') for section in _SECTIONS_OF_T):
@@ -74,6 +83,13 @@ class KeptSettings:
             f'Keeping {" and ".join(kept)}, with which this sweep has started, so that its runs stay comparable. To '
             'use the settings of the base file, rename the sweep.'
         )
+
+    def pin_color(self, case: str, training: ChangedOptions) -> None:
+        """Write T's default initialization into a run's final options, unless the sweep predates that default."""
+        if training.find(_TYPE) == 'LossNetT' and training.find(_COLOR) is None:
+            recorded = [each for each in self._options_of(case) if value_at(each, _TYPE) == 'LossNetT']
+            if all(value_at(each, _COLOR) is not None for each in recorded):
+                training.set(_COLOR, signature(LossNetT).parameters[_COLOR[1]].default, self._place)
 
     def _options_of(self, case: str) -> Sequence[Mapping[str, Any]]:
         """Return the recorded options of a case's runs, or of all runs if the case is new."""

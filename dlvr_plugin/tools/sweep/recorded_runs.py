@@ -9,6 +9,7 @@ from dlvr_plugin.core.typed_values import plain
 from dlvr_plugin.method.recipes.choice import RecipeArguments, choose_recipe
 from dlvr_plugin.options.given_options import Difference, find_differences
 from dlvr_plugin.options.problems import format_report, value_at
+from dlvr_plugin.tools.sweep.kept_settings import with_color
 from dlvr_plugin.tools.sweep.sweep_folder import FILE_NAME, Run, Sweep, read_sweep
 from dlvr_plugin.weights.training_state import states_in
 
@@ -49,7 +50,8 @@ def join_recorded(sweep: Sweep) -> Sweep:
 
 def changes_of(before: Mapping[str, Any], after: Mapping[str, Any]) -> list[Difference]:
     """Return the differences between two sets of training options that affect the training result."""
-    differences = [each for each in find_differences(plain(before), plain(after)) if not _pins_recipe(each, before)]
+    found = find_differences(*(plain(with_color(each)) for each in (before, after)))
+    differences = [each for each in found if not _pins_recipe(each, before)]
     return [each for each in differences if each.on_resume.rule != 'free' or _sets_initial_weights(each)]
 
 

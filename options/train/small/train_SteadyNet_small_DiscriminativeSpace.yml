@@ -34,6 +34,7 @@ network_g:
 
 network_t:
   type: LossNetT
+  color_init_scale: 1.0  # as in the measured run
   num_feat_classifier: 64  # faster; the features used for G's loss keep the paper's width
 
 path:

@@ -25,6 +25,7 @@ from dlvr_plugin.data.preparation.build import write_clip
 from dlvr_plugin.data.realistic.degradation import RealisticDegradation
 from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
 from dlvr_plugin.tools.engine.model_files import load_model
+from dlvr_plugin.tools.engine.winograd import with_winograd
 from dlvr_plugin.tools.scoring.journal import digest_of
 from dlvr_plugin.weights.checkpoint import read_weights
 
@@ -101,6 +102,7 @@ def restore_set(task: Task, weights: Path, folder: Path, out: Path, device: str)
     target = out / digest_of([hash_file(weights), hash_file(folder / ORIGIN)])[:12]
     if not target.exists():
         net = load_generator(task, weights, device)
+        net = with_winograd(net) if device == 'cpu' else net
         with atomic_folder(target) as partial:
             for file in progress_bar(sorted(folder.glob(f'input/*/{FEATURES}')), desc=f'Restoring {folder.name}'):
                 inputs = torch.from_numpy(np.load(file)).permute(0, 3, 1, 2).split(1)

@@ -92,20 +92,27 @@ class Comparison:
                     crops[method][f'{name}/{clip} y{top} x{left}'] = image
         return crops
 
-    def report(self, models: Sequence[Model], *, with_pairs: bool = True) -> None:
-        """Write all results to the output folder, and print the tables. The last model is rated against the others."""
-        rows, crops = self.score(models), self.crops(models)
-        files, text, names = {'scores.csv': csv_bytes(rows)}, score_table(rows), list(crops[TRUTH])
+    def write_sheets(self, models: Sequence[Model]) -> dict[str, dict[str, np.ndarray]]:
+        """Write the contact sheets and the temporal profiles to the output folder, and return the crops."""
+        crops, files = self.crops(models), {}
+        names = list(crops[TRUTH])
         for start in range(0, len(names), _ROWS):
             file = f'sheet_{start // _ROWS + 1}.png'
             files[file] = image_bytes(Path(file), contact_sheet(crops, names[start : start + _ROWS]))
         if profiles := self.crops(models, over_time=True):
             files['profiles.png'] = image_bytes(Path('profiles.png'), contact_sheet(profiles, list(profiles[TRUTH])))
+        make_folder(self.out)
+        write_outputs({self.out / name: content for name, content in files.items()}, sync=False)
+        return crops
+
+    def report(self, models: Sequence[Model], *, with_pairs: bool = True) -> None:
+        """Write all results to the output folder, and print the tables. The last model is rated against the others."""
+        rows, crops = self.score(models), self.write_sheets(models)
+        files, text = {'scores.csv': csv_bytes(rows)}, score_table(rows)
         rated = {method: each for method, each in crops.items() if method not in (START, TRUTH)}
         for blend in {model.method for model in models if model.psnr_of}:
             if all(map(np.array_equal, rated[blend].values(), rated[blend.removesuffix(BLENDED)].values())):
                 del rated[blend]
-        make_folder(self.out)
         is_rated = with_pairs and len(rated) > 1 and self.args.mode != 'tuning'
         answers = rate(rated, models[-1].method, self.out / 'pairs') if is_rated else []
         files['ratings.csv'] = csv_bytes(answers)  # also without answers, to replace the ratings of other models

@@ -21,7 +21,7 @@ from stock_step import hardware
 from torch import Tensor, nn
 from torch.utils._python_dispatch import TorchDispatchMode
 
-from dlvr_plugin.losses import LearnedPerceptualLoss, LPIPSLoss
+from dlvr_plugin.losses import DiscriminativeSpaceLoss, LearnedPerceptualLoss, LPIPSLoss
 
 # isort: split
 from basicsr.archs import build_network
@@ -54,6 +54,14 @@ class MaskedLoss(LearnedPerceptualLoss):
         return super().forward(output, target, target[:, :1] > 0.1)
 
 
+class OnWindows(DiscriminativeSpaceLoss):
+    """The paper's losses with two ground-truth neighbors per frame."""
+
+    def forward(self, output: Tensor, target: Tensor) -> Tensor:
+        """Use shifted copies of the ground truth as its neighbors."""
+        return super().forward(output, torch.stack([target.roll(step, -1) for step in (-1, 0, 1)], 1))
+
+
 class Operators(TorchDispatchMode):
     """Counts the operators that compute something."""
 
@@ -72,6 +80,10 @@ def vgg19() -> nn.Module:
 
 
 LOSSES: dict[str, Callable[[], nn.Module]] = {
+    'Frozen T': lambda: DiscriminativeSpaceLoss(radius=0),
+    'Frozen T, windows': OnWindows,
+    'Learning T': lambda: DiscriminativeSpaceLoss(radius=0, train_t=True),
+    'Learning T, windows': lambda: OnWindows(train_t=True),
     'LearnedPerceptualLoss': LearnedPerceptualLoss,
     'With a mask': MaskedLoss,
     'Its backbone recipe': lambda: LearnedPerceptualLoss(recipe='backbone'),

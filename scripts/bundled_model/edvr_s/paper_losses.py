@@ -1,4 +1,4 @@
-"""Fine-tune edvr-s-pixel or BasicVSR with the paper's losses through BasicSR's script, as paper_losses.yml defines.
+"""Fine-tune edvr-s-pixel with the paper's losses through BasicSR's script, as paper_losses.yml defines.
 
 The command downloads the data, and writes the last network to experiments/edvr_s/NAME.safetensors. The logged losses,
 and the scores and contact sheets of its checkpoints on crops of five DAVIS clips, go to
@@ -36,7 +36,7 @@ from tables import csv_bytes
 from tasks import START, VALIDATION, ClipSet
 from whole_clips import TASK, parse_flags
 
-_EDVR = 'edvr-s-pixel'
+_EDVR, _CLIPS = 'edvr-s-pixel', 'clean'
 _VALIDATION_CLIPS = ClipSet(DATA / 'DAVIS_val', (192, 256), rated=(1, 1))
 
 
@@ -47,9 +47,7 @@ class Experiment:
     file: str  # in options/published
     iterations: int
     changes: Sequence[str] = ()  # arguments of --force_yml
-    data: str = 'clean'  # or DAVIS_train
     t: str | None = None  # the experiment that has trained T
-    start: str = _EDVR  # the file's initial weights
     score_every: int = 0  # iterations; 0 means that only T is trained
 
     @property
@@ -62,8 +60,8 @@ class Experiment:
         return [
             f'name={name}',
             f'train:total_iter={self.iterations}',
-            f'datasets:train:dataroot_gt={(DATA / self.data).as_posix()}.lmdb',
-            f'datasets:train:dataroot_lq={(DATA / self.data).as_posix()}_BIx4.lmdb',
+            f'datasets:train:dataroot_gt={(DATA / _CLIPS).as_posix()}.lmdb',
+            f'datasets:train:dataroot_lq={(DATA / _CLIPS).as_posix()}_BIx4.lmdb',
             *([f'path:pretrain_network_t={result_of(self.t).as_posix()}', 'train:init_t_iters=0'] if self.t else []),
             *self.changes,
         ]
@@ -84,14 +82,12 @@ def last_iteration(experiment: Path) -> int:
     return next((int(each.stem) for each in states_in(experiment / 'training_states')), 0)
 
 
-def prepare_data(name: str, host: str) -> None:
-    """Write the validation clips, and the LMDB datasets of the training data ``name``, unless they exist."""
-    davis = yaml.safe_load(OTHER_SOURCES.read_bytes())['sources']
-    fetch_listed(davis, DATA, host, [_VALIDATION_CLIPS.source, DATA / name])
-    if name == 'clean':
-        fetch_material(host)
-        write_clean_clips(DATA, pretraining_of(_EDVR))
-    run_module('dlvr_plugin.cli', 'data', 'prepare', DATA / name, DATA / f'{name}.lmdb', '--degradation', 'BI')
+def prepare_data(host: str) -> None:
+    """Write the validation clips, and the LMDB datasets of the training clips, unless they exist."""
+    fetch_listed(yaml.safe_load(OTHER_SOURCES.read_bytes())['sources'], DATA, host, [_VALIDATION_CLIPS.source])
+    fetch_material(host)
+    write_clean_clips(DATA, pretraining_of(_EDVR))
+    run_module('dlvr_plugin.cli', 'data', 'prepare', DATA / _CLIPS, DATA / f'{_CLIPS}.lmdb', '--degradation', 'BI')
 
 
 def train(name: str, args: argparse.Namespace) -> None:
@@ -100,18 +96,16 @@ def train(name: str, args: argparse.Namespace) -> None:
     if experiment.t:
         train(experiment.t, args)
     options, overrides = yaml.safe_load(experiment.option_file.read_bytes()), experiment.overrides(name)
-    check_origin(folder, [hash_file(resolve_weights(experiment.start)), options, overrides])
+    check_origin(folder, [hash_file(resolve_weights(_EDVR)), options, overrides])
     if last_iteration(folder) < experiment.iterations:
-        prepare_data(experiment.data, args.mirror)
+        prepare_data(args.mirror)
         overrides.append(f'num_gpu={int(args.device == "cuda")}')
         validation = {} if 'val=~' in overrides else options.get('val', {})
         if args.lpips_weights and 'lpips' in validation.get('metrics', ()):
             overrides.append(f'val:metrics:lpips:weights={args.lpips_weights}')
         run_module('basicsr.train', '-opt', experiment.option_file, '--auto_resume', '--force_yml', *overrides)
     weights = read_weights(folder / f'models/net_{"g" if experiment.score_every else "t"}_{experiment.iterations}.pth')
-    if experiment.start != _EDVR:
-        content = save(weights)  # rounding would change the frozen layers, whose features the tests share
-    elif experiment.score_every:
+    if experiment.score_every:
         content = pack(name, weights, pretraining_of(_EDVR))
     else:
         content = save({key: x.half().contiguous() if x.is_floating_point() else x for key, x in weights.items()})
@@ -129,7 +123,7 @@ def score(name: str, args: argparse.Namespace) -> None:
     models = [Model(f'{name} {iteration}', file) for iteration, file in files.items() if file.exists()]
     task = replace(TASK, name='paper_losses', cached=None, sets={VALIDATION: _VALIDATION_CLIPS})
     comparison = ColorScoresOfNetworks(task, argparse.Namespace(**{**vars(args), 'mode': name}))
-    comparison.report([Model(START, resolve_weights(EXPERIMENTS[name].start)), *models], with_pairs=False)
+    comparison.report([Model(START, resolve_weights(_EDVR)), *models], with_pairs=False)
     if losses := logged_losses(folder):
         write_outputs({comparison.out / 'losses.csv': csv_bytes(losses)}, sync=False)
 

@@ -6,6 +6,7 @@ from dlvr_plugin.core.user_modules import load_user_classes
 from dlvr_plugin.run_checks.loss_options import find_drowned_losses
 from dlvr_plugin.run_checks.option_values import find_problems
 from dlvr_plugin.tools.sweep.cases import make_plan
+from dlvr_plugin.tools.sweep.kept_settings import with_color
 from dlvr_plugin.tools.sweep.recorded_runs import join_recorded
 from dlvr_plugin.tools.sweep.sweep_file import read_sweep_file
 from dlvr_plugin.tools.sweep.sweep_folder import write_sweep
@@ -124,7 +125,7 @@ def start(sweep):
 
 def settings_of_t(options):
     section = options['train'].get('discriminative_opt') or options['train'].get('adversarial_opt') or {}
-    return section.get('bn_statistics', 'joint'), options['network_t'].get('color_init_scale', 1)
+    return section.get('bn_statistics', 'joint'), with_color(options)['network_t']['color_init_scale']
 
 
 def with_t(sweep):
@@ -149,6 +150,18 @@ def test_started_sweep_keeps_the_loss_network_of_an_earlier_release(plan_of, nam
         resumed = join_recorded(plan_of(path).sweep)
         assert set(map(settings_of_t, with_t(resumed))) == {('joint', 1)}
         write_sweep(resumed)
+
+
+def test_sweep_that_leaves_the_initialization_open_keeps_the_default_that_it_has_started_with(plan_of, tmp_path):
+    path = REPOSITORY / 'options/sweep/demo.yml'
+    earlier = plan_of(path).sweep
+    assert {settings_of_t(each)[1] for each in with_t(earlier)} == {0.2}
+    for options in with_t(earlier):
+        del options['network_t']['color_init_scale']
+    start(earlier)
+    for _ in range(2):
+        write_sweep(resumed := join_recorded(plan_of(path).sweep))
+        assert {settings_of_t(each)[1] for each in with_t(resumed)} == {1}
 
 
 def method_sections(sweep):

@@ -1,0 +1,92 @@
+"""The paper's alternating step inside one call, for ``DiscriminativeSpaceLoss(train_t=True)``."""
+
+from collections.abc import Callable
+
+import torch
+from torch import Tensor
+
+from dlvr_plugin.core.versions import autocast_disabled
+from dlvr_plugin.method._runtime.hidden_state import SelfTrainingLoss
+from dlvr_plugin.method._runtime.recomputation import compute_once
+from dlvr_plugin.method._runtime.self_training_t import BETAS, SelfTrainingT, split_like
+from dlvr_plugin.method.paper.joint_step import joint_step
+from dlvr_plugin.method.paper.loss_network import BNStatistics, JointPass, LossNetwork
+from dlvr_plugin.method.recipes.random_shift import crop_alike, crop_and_flip
+
+
+class LearningT(SelfTrainingLoss):
+    """A loss network T that takes one step on equation 1 in each call. ``DiscriminativeSpaceLoss`` has the arguments.
+
+    T keeps running statistics, so that it can be frozen later. It is in evaluation mode between the calls.
+    """
+
+    def __init__(
+        self,
+        build: Callable[[], LossNetwork],
+        *,
+        lr: float,
+        bn_statistics: BNStatistics,
+        init_t_iters: int,
+        synchronize: bool,
+    ) -> None:
+        super().__init__()
+        self.build, self.bn_statistics, self.init_t_iters = build, bn_statistics, init_t_iters
+        self._set_learner(SelfTrainingT(build().eval(), lr, BETAS, is_shared=synchronize, keeps_statistics=True))
+
+    def _new_learner(self) -> SelfTrainingT:
+        old = self.learner
+        return SelfTrainingT(self.build().eval(), old.lr, old.betas, is_shared=old.is_shared, keeps_statistics=True)
+
+    def _precision(self, dtype: torch.dtype) -> torch.dtype:
+        return torch.promote_types(dtype, torch.float32)  # T's unscaled gradients would underflow in float16
+
+    def follow(self, frames: Tensor) -> torch.dtype:
+        """Move T to the device and the precision of some frames, and return T's data type."""
+        self._move_learner(frames.device, frames.dtype)
+        return self._precision(frames.dtype)
+
+    def forward(
+        self, output: Tensor, gt: Tensor, *, match: Callable[[JointPass], Tensor], shift: int, flip: bool
+    ) -> Tensor:
+        """Return the generator's loss, and update T on the same pass.
+
+        Args:
+            output: The restored frames (B, T - 2N, C, H, W) that have a full window.
+            gt: The ground truth (B, T, C, H, W).
+            match: Computes the generator's loss from T's features.
+            shift: Number of rows and columns to crop at a random offset.
+            flip: Whether to also flip the frames at random.
+        """
+        dtype = self.follow(output)
+        with autocast_disabled(output.device):
+            return compute_once(self, lambda: self._step(output.to(dtype), gt.to(dtype), match, shift, flip), [output])
+
+    def _step(self, output: Tensor, gt: Tensor, match: Callable[[JointPass], Tensor], shift: int, flip: bool) -> Tensor:
+        learner, radius = self.learner, (gt.shape[1] - output.shape[1]) // 2
+        learner.synchronize()
+        if flip:
+            output, gt = crop_and_flip((output, gt), learner.next_offsets, shift)
+        elif shift:
+            output, gt = crop_alike((output, gt), learner.next_offsets(shift), shift)
+        is_matched = learner.steps >= self.init_t_iters  # a tensor, because reading the count would wait for the GPU
+        buffers = [each for each in self.net_t.buffers() if each.is_floating_point()]
+        before = _joined(buffers, output)
+        self.net_t.train()
+        try:
+            loss, _ = joint_step(
+                output,
+                lambda frames: self.net_t(gt, frames, radius=radius, bn_statistics=self.bn_statistics, fake='mixed'),
+                lambda joint: {'matching': match(joint)},
+                learner.learn,
+            )
+        finally:
+            self.net_t.eval()
+        after = learner.averaged(_joined(buffers, output))
+        kept = after.where(after.isfinite().all(), before)  # one batch with NaN must not spoil the statistics
+        for buffer, values in zip(buffers, split_like(kept, buffers), strict=True):
+            buffer.copy_(values)
+        return loss * is_matched if self.init_t_iters else loss
+
+
+def _joined(tensors: list[Tensor], like: Tensor) -> Tensor:
+    return torch.cat([like.new_zeros(0), *(each.reshape(-1) for each in tensors)])

@@ -1,0 +1,85 @@
+"""One layer of the feature extractor F. ``loss_network`` has the shape legend."""
+
+from collections.abc import Sequence
+from typing import Literal
+
+import torch
+import torch.nn.functional as F
+from torch import Tensor, nn
+
+from dlvr_plugin.method._tensors.layout import safe_layout
+from dlvr_plugin.method._tensors.masks import masked_batch_norm
+from dlvr_plugin.method.paper.plain_layers import is_plain, is_plain_conv
+
+Norm = Literal['batch', 'frozen', 'sync']
+
+_PER_FRAME_NORMS = (nn.BatchNorm3d, nn.SyncBatchNorm, nn.Identity)
+
+
+class SpatialBlock(nn.Module):
+    """An optional LeakyReLU, a (1, k, k) convolution with stride (1, s, s), and batch norm.
+
+    The kernel has no temporal extent, so an unchanged convolution is applied per frame in 2D, which is faster and gives
+    the same result. The weight keeps its 5D shape. The convolution has no bias, because batch norm would cancel it.
+    """
+
+    def __init__(
+        self,
+        num_in_ch: int,
+        num_out_ch: int,
+        kernel_size: int,
+        negative_slope: float | None,
+        norm: Norm,
+        stride: int = 2,
+    ) -> None:
+        super().__init__()
+        self.negative_slope = negative_slope
+        padding = kernel_size // 2
+        self.conv = nn.Conv3d(
+            num_in_ch, num_out_ch, (1, kernel_size, kernel_size), (1, stride, stride), (0, padding, padding), bias=False
+        )
+        self.norm = nn.SyncBatchNorm(num_out_ch) if norm == 'sync' else nn.BatchNorm3d(num_out_ch)
+
+    @property
+    def is_per_frame(self) -> bool:
+        """True if both layers are of a kind that is known to combine frames only through batch statistics."""
+        is_spatial = isinstance(self.conv, nn.Conv3d) and self.conv.kernel_size[0] == 1
+        return is_spatial and isinstance(self.norm, _PER_FRAME_NORMS)
+
+    def forward(self, *clips: Tensor, mask: Tensor | None = None) -> Tensor:
+        """Apply the block to several clips, computing batch norm statistics over all of them.
+
+        Each clip has shape (B, T_i, C_in, H, W), and the output has shape (B, sum(T_i), C_out, H/s, W/s). Passing the
+        clips separately avoids computing input gradients for clips that do not require them. A mask of T's input
+        frames (B, sum(T_i), 1, ...) excludes positions from the statistics, and zeroes their features.
+        """
+        if self.negative_slope is not None:
+            clips = tuple(F.leaky_relu(clip, self.negative_slope) for clip in clips)
+        if not is_plain_conv(self.conv, nn.Conv3d) or self.conv.kernel_size[0] != 1:
+            features = call_on_clips(self.conv, clips)
+        else:
+            features = _joined([self._convolve_frames(clip) for clip in clips])
+        if mask is not None and not isinstance(self.norm, nn.Identity):
+            return masked_batch_norm(features, mask, self.norm)
+        if not is_plain(self.norm, *_PER_FRAME_NORMS):
+            return call_on_clips(self.norm, [features])
+        # (B*T, C, 1, h, w) has the same batch statistics as (B, C, T, h, w).
+        normalized = self.norm(features.flatten(0, 1).unsqueeze(2)).squeeze(2)
+        return normalized.unflatten(0, features.shape[:2])
+
+    def _convolve_frames(self, clip: Tensor) -> Tensor:
+        weight = self.conv.weight.squeeze(2)  # (C_out, C_in, 1, k, k) -> (C_out, C_in, k, k)
+        frames = safe_layout(clip.flatten(0, 1))  # (B, T, C, H, W) -> (B*T, C, H, W)
+        if frames.device.type == 'cpu' and self.conv.stride[-1] == 1:
+            frames = frames.to(memory_format=torch.channels_last)  # much faster on large maps; later blocks inherit it
+        features = F.conv2d(frames, weight, self.conv.bias, self.conv.stride[1:], self.conv.padding[1:])
+        return features.unflatten(0, clip.shape[:2])
+
+
+def call_on_clips(layer: nn.Module, clips: Sequence[Tensor]) -> Tensor:
+    """Join clips (B, T_i, C, H, W) in time, and call a layer that expects PyTorch's layout (B, C, T, H, W)."""
+    return layer(_joined(clips).transpose(1, 2).contiguous()).transpose(1, 2)
+
+
+def _joined(clips: Sequence[Tensor]) -> Tensor:
+    return torch.cat(tuple(clips), dim=1) if len(clips) > 1 else clips[0]

@@ -1,0 +1,78 @@
+"""Keeps the defaults with which a run's losses have started, and reports a frozen T that has changed since then."""
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from dlvr_plugin.core.basicsr_api import get_logger
+from dlvr_plugin.core.typed_values import as_yaml
+from dlvr_plugin.weights.held_losses import modules_of, option_of
+
+_DIGEST = 'frozen_t'
+# What 0.11 and earlier releases used. Their training states record no settings.
+_EARLIER_DEFAULTS = {'random_shift': 0, 'flips': False}
+_EARLIER_LAYERS = 4
+
+
+def _holders(model: Any) -> Iterator[tuple[str, Any]]:
+    return ((path, each) for path, each in (('', model), *modules_of(model)) if hasattr(type(each), 'keep_setting'))
+
+
+def loss_settings_of(model: Any) -> dict[str, dict[str, Any]]:
+    """Return the ``loss_settings`` entry of a training state."""
+    found = {path: each.default_settings() for path, each in _holders(model)}
+    for path, each in _holders(model):
+        if digest := getattr(each, 'frozen_digest', None):
+            found[path][_DIGEST] = digest
+    return {path: settings for path, settings in found.items() if settings}
+
+
+def read_loss_settings(model: Any, state: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
+    """Return the settings that a training state records, or that its release implies, by the path of their loss."""
+    if 'loss_settings' in state:
+        return dict(state['loss_settings'])
+    found: dict[str, dict[str, Any]] = {}
+    options = state.get('options') or {}
+    for path, holder in _holders(model):
+        if {each.__name__ for each in type(holder).__mro__}.isdisjoint(_types_in(options)):
+            continue  # the loss may have been added for the rest of the run
+        found[path] = dict(_EARLIER_DEFAULTS)
+        has_counted_layers = holder is model and 'num_feat' in (options.get('network_t') or {})
+        if not has_counted_layers and (layers := holder.default_settings().get('layers')):
+            found[path]['layers'] = layers[:_EARLIER_LAYERS]
+        if getattr(holder, 'has_bundled_t', False):
+            found[path][_DIGEST] = 'earlier'
+    return found
+
+
+def _types_in(section: Any) -> Iterator[Any]:
+    if isinstance(section, Mapping):
+        yield from (section[key] for key in ('type', 'model_type') if isinstance(section.get(key), str))
+        section = list(section.values())
+    for each in section if isinstance(section, list) else ():
+        yield from _types_in(each)
+
+
+def keep_loss_settings(model: Any, saved: Mapping[str, Mapping[str, Any]]) -> None:
+    """Apply the result of ``read_loss_settings`` to the settings that the options leave to their defaults."""
+    logger = get_logger()
+    for path, holder in _holders(model):
+        option, settings = option_of(path) or 'train.discriminative_opt', saved.get(path, {})
+        digest = getattr(holder, 'frozen_digest', None)
+        if digest and path not in saved:
+            logger.info(
+                f'The training state does not record the settings of {option}, so it uses the current defaults. If '
+                'the run has used this loss before version 0.12, see the changelog.'
+            )
+        for name, default in holder.default_settings().items():
+            if settings.get(name, default) != default:
+                holder.keep_setting(name, settings[name])
+                logger.info(
+                    f'{option} keeps {name}: {as_yaml(settings[name])}, with which this run has started. To change '
+                    'it, set that option.'
+                )
+        if digest and settings.get(_DIGEST, digest) != digest:
+            logger.warning(
+                f'{option} continues with another loss network T, because '
+                f'{"the bundled T" if holder.has_bundled_t else "its checkpoint"} differs from the T that this run has '
+                'used so far. To keep the earlier T, set path to its file.'
+            )
