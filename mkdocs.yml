@@ -32,6 +32,7 @@ nav:
       - evaluate.md
       - paper_experiments.md
       - own_code.md
+      - extend.md
       - other_trainers.md
   - The methods:
       - how_it_works.md

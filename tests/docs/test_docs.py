@@ -270,10 +270,17 @@ def test_data_page_workflow_produces_restored_frames(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
-def test_custom_classes_page_trains_a_model(tmp_path):
+@pytest.mark.parametrize(
+    ('page', 'runs'),
+    [
+        ('own_code', {'my_own', 'my_denoiser'}),
+        ('extend', {'my_loss_entry', 'my_host_model', 'my_second_run', 'my_frozen_run'}),
+    ],
+)
+def test_page_with_custom_classes_trains_its_models(tmp_path, page, runs):
     """Run the page's commands and examples in separate processes, because they register classes."""
     make_workspace(tmp_path)
-    blocks = [block for block in BLOCKS if block.page == 'docs/own_code.md' and not block.needs]
+    blocks = [block for block in BLOCKS if block.page == f'docs/{page}.md' and not block.needs]
     for block in blocks:
         if block.recipe:
             (tmp_path / block.recipe).write_text(block.code, encoding='utf-8')
@@ -287,7 +294,4 @@ def test_custom_classes_page_trains_a_model(tmp_path):
     for words in commands:
         done = run_python(words, cwd=tmp_path, env=environment)
         assert done.returncode == 0, f'{words}\n{done.stdout[-2000:]}{done.stderr[-2000:]}'
-    assert {each.parts[-3] for each in tmp_path.glob('experiments/*/models/net_g_latest.pth')} == {
-        'my_own',
-        'my_denoiser',
-    }
+    assert {each.parts[-3] for each in tmp_path.glob('experiments/*/models/net_g_latest.pth')} == runs
