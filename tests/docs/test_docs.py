@@ -28,7 +28,7 @@ REGISTRIES = [value for name, value in vars(registry).items() if name.endswith('
 
 # Recipes are run by test_recipes.py.
 RUN_BLOCKS = [each for each in BLOCKS if each.language in ('bash', 'python') and not each.needs and not each.recipe]
-RUN_PAGES = sorted({block.page for block in RUN_BLOCKS} - {'docs/own_code.md'})  # it registers classes
+RUN_PAGES = sorted({block.page for block in RUN_BLOCKS} - {'docs/own_code.md', 'docs/extend.md'})  # they add classes
 NEEDS = {
     'network',  # downloads or installs something
     'minutes',
