@@ -56,7 +56,7 @@ def register(package: str = 'basicsr') -> None:
 
         _register_losses()  # in the private registry, which the warnings use
         if is_patching:
-            loss_warnings.install()
+            loss_warnings.install(*_loss_classes())
         return
     name_conflicts.install()
     _register_losses()  # first, because they work in every fork

@@ -9,7 +9,7 @@ import torch
 from torch import Tensor
 
 from dlvr_plugin.core.basicsr_api import get_logger
-from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built, FieldsOf, annotations_of, check_arguments
+from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built, FieldsOf, annotations_of, check_arguments, check_value
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.core.versions import uncompiled
 from dlvr_plugin.losses.loss_network_file import build_loss_network
@@ -35,7 +35,8 @@ class DiscriminativeSpaceLoss(MatchingLoss):
     With ``train_t``, each call in training mode with gradients enabled also takes one Adam step for T, on the paper's
     real and fake sequences. That T is excluded from ``parameters()``, so the caller's optimizer, EMA and DDP wrapper
     ignore it. It runs in at least float32, on the device of the input. ``state_dict()`` contains T and its optimizer.
-    In both cases, the attribute ``net_t`` is T.
+    The attribute ``lr`` can be changed during a run. In both cases, the attribute ``net_t`` is T, which can be changed
+    or replaced.
 
     Args:
         loss_weight: Weight of the loss.
@@ -82,14 +83,17 @@ class DiscriminativeSpaceLoss(MatchingLoss):
         synchronize: bool = True,
         **matching: Annotated[Any, FieldsOf(FeatureMatching)],
     ) -> None:
-        learning: dict[str, Any] = {name: value for name, value in locals().items() if name in _LEARNING_DEFAULTS}
+        learning: dict[str, Any] = dict(
+            lr=lr, bn_statistics=bn_statistics, init_t_iters=init_t_iters, synchronize=synchronize
+        )
         _check_names(matching)
         check_arguments(DiscriminativeSpaceLoss, {'train_t': train_t, **learning})
         super().__init__(loss_weight, random_shift, flips, matching)
         if train_t:
             start = str(BUNDLED_T) if path is None and not network_t else path
             self.learning = LearningT(partial(build_loss_network, start, param_key, network_t), **learning)
-            get_logger().info(f'{type(self).__name__} trains its loss network T, which starts {_name(path, start)}.')
+            origin = 'random' if start is None else f'from {path or "the bundled T"}'
+            get_logger().info(f'{type(self).__name__} trains its loss network T. Its initial weights are {origin}.')
         elif changed := [name for name, value in learning.items() if value != _LEARNING_DEFAULTS[name]]:
             raise InvalidValueError(f'{changed[0]} has no effect on a frozen T. Remove it, or set train_t: true.')
         else:
@@ -97,8 +101,19 @@ class DiscriminativeSpaceLoss(MatchingLoss):
         self._set_matching(matching)
 
     def __getattr__(self, name: str) -> Any:
-        is_hidden = name == 'net_t' and 'learning' in self.__dict__.get('_modules', ())
-        return self.learning.net_t if is_hidden else super().__getattr__(name)
+        return getattr(self.learning, name) if self._is_of_learning(name) else super().__getattr__(name)
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        if not self._is_of_learning(name):
+            super().__setattr__(name, value)
+        elif name == 'net_t':
+            self.learning.learner.net_t = value.eval()
+        else:
+            check_value(name, value, Weight)
+            self.learning.lr = value
+
+    def _is_of_learning(self, name: str) -> bool:
+        return name in ('net_t', 'lr') and 'learning' in self.__dict__.get('_modules', ())
 
     def forward(self, output: Tensor, gt: Tensor) -> Tensor:
         """Compute the weighted sum of the content and relation losses. With ``train_t``, also update T.
@@ -160,10 +175,6 @@ class DiscriminativeSpaceLoss(MatchingLoss):
 
     def _loss_of_pass(self, joint: JointPass) -> Tensor:
         return self.feature_loss(joint.gen_features, [each.detach() for each in joint.gt_features])
-
-
-def _name(path: str | None, start: str | None) -> str:
-    return 'untrained' if start is None else f'from {path or "the bundled weights"}'
 
 
 def _check_names(matching: Mapping[str, Any]) -> None:

@@ -7,6 +7,7 @@ from torch import Tensor
 
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
 from dlvr_plugin.method.paper.loss_network import LossNetT
+from dlvr_plugin.method.recipes.bundled_t import is_bundled, narrowed
 from dlvr_plugin.method.recipes.texture_network import TextureNetT
 
 _NETWORKS = {'LossNetT': LossNetT, 'TextureNetT': TextureNetT}  # these work without BasicSR
@@ -38,6 +39,7 @@ def build_loss_network(path: str | None, param_key: str | None, network_t: Mappi
     if not network_t and arguments.get('norm') == 'sync':  # it requires a GPU, and the weights are the same without it
         del arguments['norm']
     net_t = arch(**arguments)
+    weights = narrowed(weights, net_t) if is_bundled(path) else weights
     try:
         state_dicts.check_weights(
             weights, net_t.state_dict(), where=description.name_checkpoint(content, path), network=name

@@ -17,7 +17,7 @@ from dlvr_plugin.method._tensors.inputs import check_order
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching
 from dlvr_plugin.method.paper.huber import Weight
 from dlvr_plugin.method.paper.loss_network import LossNetwork, fake_windows, windows
-from dlvr_plugin.method.recipes.bundled_t import BUNDLED_T
+from dlvr_plugin.method.recipes.bundled_t import BUNDLED_T, is_bundled
 from dlvr_plugin.method.recipes.random_shift import check_shift, fitting_shift, shift_at_random
 from dlvr_plugin.weights.model_zoo import resolve_weights
 
@@ -61,8 +61,7 @@ class MatchingLoss(nn.Module):
             )
         path = str(BUNDLED_T if path is None else path)
         self.net_t = build_loss_network(path, param_key, network_t).requires_grad_(False).eval()
-        file = resolve_weights(path)
-        self.frozen_digest, self.has_bundled_t = hash_file(file), file.samefile(BUNDLED_T)
+        self.frozen_digest, self.has_bundled_t = hash_file(resolve_weights(path)), is_bundled(path)
 
     def _set_matching(self, matching: Mapping[str, Any]) -> None:
         num_layers, layers = self.net_t.num_layers, matching.get('layers')
@@ -78,12 +77,29 @@ class MatchingLoss(nn.Module):
         values = {'random_shift': self.random_shift, 'flips': self.flips, 'layers': list(self.matching.layers)}
         return {name: values[name] for name in self.defaulted}
 
-    def keep_setting(self, name: str, value: Any) -> None:
-        """Replace one of ``default_settings`` with the value that a resumed run has started with."""
-        if name == 'layers':
+    def keep_setting(self, name: str, value: Any) -> bool:
+        """Replace one of ``default_settings`` with a resumed run's value. Return False if other options rule it out."""
+        if name == 'layers' and max(value) <= self.matching.num_layers:
             self.matching = replace(self.matching, layers=tuple(value))
+        elif name == 'layers' or (name, value, self.flips) == ('random_shift', 0, True):
+            return False
         else:
             setattr(self, name, value)
+        return True
+
+    def _load_from_state_dict(self, state_dict: Mapping[str, Any], prefix: str, *args: Any, **kwargs: Any) -> None:
+        """Accept a frozen T with another classifier, which no loss uses. The bundled T of 0.11 had a narrower one."""
+        for name, parameter in self.named_parameters():
+            saved = state_dict.get(prefix + name)
+            if name.startswith('net_t.classifier.') and isinstance(saved, Tensor) and saved.shape != parameter.shape:
+                parameter.data = parameter.new_empty(saved.shape)
+        super()._load_from_state_dict(state_dict, prefix, *args, **kwargs)
+
+    def _follow_network(self) -> None:
+        """Adapt the matched layers if the caller has changed the depth of T."""
+        if self.net_t.num_layers != self.matching.num_layers:
+            settings = {key: value for key, value in vars(self.matching).items() if key != 'num_layers'}
+            self._set_matching({**settings, 'layers': None} if 'layers' in self.defaulted else settings)
 
     def _as_clips(self, output: Tensor, gt: Tensor, *, with_neighbors: bool = True) -> tuple[Tensor, Tensor]:
         """Return the restored frames (B, T - 2N, C, H, W) that have a full window, and their ground truth with it.
@@ -91,6 +107,7 @@ class MatchingLoss(nn.Module):
         N is 0 if ``gt`` has too few frames, or the neighbors are not needed.
         """
         check_order(name := type(self).__name__, output, gt)
+        self._follow_network()
         radius = self.matching.radius if gt.dim() == 5 and gt.shape[1] > 2 * self.matching.radius else 0
         if output.dim() == 5 and output.shape[1] == 1:
             output = output[:, 0]

@@ -123,9 +123,10 @@ class DiscriminativeSpaceModel(LossNetworkModel):
         is_given = 'layers' in (self.opt['train'].get(self.options.section) or {})
         return {} if is_given else {'layers': list(self.options.matching.layers)}
 
-    def keep_setting(self, name: str, value: Any) -> None:
-        """Replace one of ``default_settings`` with the value that a resumed run has started with."""
+    def keep_setting(self, name: str, value: Any) -> bool:
+        """Replace one of ``default_settings`` with the value that a resumed run has started with, and return True."""
         self.options = replace(self.options, matching=replace(self.options.matching, **{name: value}))
+        return True
 
     def losses_of_g(self, joint: JointPass) -> dict[str, Tensor]:
         """Return the generator's weighted losses by their names in the log. Override it for another feature loss.

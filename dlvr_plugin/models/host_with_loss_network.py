@@ -9,6 +9,7 @@ from torch import Tensor, nn
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.losses import CombinedLoss, RelationMatchingLoss, SequenceLoss, add_up
+from dlvr_plugin.method.recipes.bundled_t import is_bundled, narrowed
 from dlvr_plugin.models.delayed_schedules import DelayedSchedules, replaced
 from dlvr_plugin.models.host_contract import PerceptualCalls
 from dlvr_plugin.models.host_models import find_generator_type, find_host_model, host_models
@@ -16,7 +17,8 @@ from dlvr_plugin.models.loss_network_options import LossNetworkOptions, LossNetw
 from dlvr_plugin.models.model_windows import store_window
 from dlvr_plugin.models.step_failures import check_paired, explaining_batch
 from dlvr_plugin.models.windows import Window
-from dlvr_plugin.weights.checkpoint import load_weights
+from dlvr_plugin.weights.checkpoint import load_weights, read_weights
+from dlvr_plugin.weights.state_dicts import check_weights
 
 _LOG_KEYS = {'l_pix': 'l_g_pix', 'l_style': 'l_g_style'}  # adds the network letter to BasicSR's loss names
 
@@ -90,9 +92,14 @@ class HostWithLossNetwork(DelayedSchedules):
         check_norm(getattr(net_t, 'norm', None), on_gpu=self.device.type == 'cuda')
         self.options = self.options.for_network(net_t, self.opt['train'].get(self.options.section) or {})
         path = self.opt['path']
-        if path.get('pretrain_network_t'):
-            load_weights(net_t, path['pretrain_network_t'], param_key=path.get('param_key_t', 'params'))
-            get_root_logger().info(f'Loaded the loss network T from {path["pretrain_network_t"]}.')
+        if file := path.get('pretrain_network_t'):
+            if is_bundled(file):
+                weights = narrowed(read_weights(file), net_t)
+                check_weights(weights, net_t.state_dict(), where='The bundled T', network=type(net_t).__name__)
+                net_t.load_state_dict(weights)
+            else:
+                load_weights(net_t, file, param_key=path.get('param_key_t', 'params'))
+            get_root_logger().info(f'Loaded the loss network T from {file}.')
         self.net_t = self.model_to_device(net_t.train())
         self.print_network(self.net_t)
 

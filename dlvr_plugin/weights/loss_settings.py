@@ -19,11 +19,10 @@ def _holders(model: Any) -> Iterator[tuple[str, Any]]:
 
 def loss_settings_of(model: Any) -> dict[str, dict[str, Any]]:
     """Return the ``loss_settings`` entry of a training state."""
-    found = {path: each.default_settings() for path, each in _holders(model)}
-    for path, each in _holders(model):
-        if digest := getattr(each, 'frozen_digest', None):
-            found[path][_DIGEST] = digest
-    return {path: settings for path, settings in found.items() if settings}
+    return {
+        path: {**each.default_settings(), _DIGEST: getattr(each, 'frozen_digest', None)}
+        for path, each in _holders(model)
+    }
 
 
 def read_loss_settings(model: Any, state: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
@@ -33,23 +32,27 @@ def read_loss_settings(model: Any, state: Mapping[str, Any]) -> dict[str, dict[s
     found: dict[str, dict[str, Any]] = {}
     options = state.get('options') or {}
     for path, holder in _holders(model):
-        if {each.__name__ for each in type(holder).__mro__}.isdisjoint(_types_in(options)):
-            continue  # the loss may have been added for the rest of the run
-        found[path] = dict(_EARLIER_DEFAULTS)
+        names = {each.__name__ for each in type(holder).__mro__}
+        sections = [each for each in _sections_in(options) if str(each.get('type', each.get('model_type'))) in names]
+        if not sections:  # the loss may have been added for the rest of the run
+            continue
+        found[path] = {name: value for name, value in _EARLIER_DEFAULTS.items() if name not in sections[0]}
         has_counted_layers = holder is model and 'num_feat' in (options.get('network_t') or {})
-        if not has_counted_layers and (layers := holder.default_settings().get('layers')):
+        if not (has_counted_layers or sections[0].get('layers')) and (
+            layers := holder.default_settings().get('layers')
+        ):
             found[path]['layers'] = layers[:_EARLIER_LAYERS]
         if getattr(holder, 'has_bundled_t', False):
             found[path][_DIGEST] = 'earlier'
     return found
 
 
-def _types_in(section: Any) -> Iterator[Any]:
+def _sections_in(section: Any) -> Iterator[Mapping[str, Any]]:
     if isinstance(section, Mapping):
-        yield from (section[key] for key in ('type', 'model_type') if isinstance(section.get(key), str))
+        yield section
         section = list(section.values())
     for each in section if isinstance(section, list) else ():
-        yield from _types_in(each)
+        yield from _sections_in(each)
 
 
 def keep_loss_settings(model: Any, saved: Mapping[str, Mapping[str, Any]]) -> None:
@@ -59,20 +62,21 @@ def keep_loss_settings(model: Any, saved: Mapping[str, Mapping[str, Any]]) -> No
         option, settings = option_of(path) or 'train.discriminative_opt', saved.get(path, {})
         digest = getattr(holder, 'frozen_digest', None)
         if digest and path not in saved:
-            logger.info(
+            logger.warning(
                 f'The training state does not record the settings of {option}, so it uses the current defaults. If '
-                'the run has used this loss before version 0.12, see the changelog.'
+                'this run has used the loss in version 0.11 or earlier, its defaults were random_shift: 0, flips: '
+                'false and another bundled T. The changelog shows how to keep them.'
             )
         for name, default in holder.default_settings().items():
-            if settings.get(name, default) != default:
-                holder.keep_setting(name, settings[name])
+            if settings.get(name, default) != default and holder.keep_setting(name, settings[name]):
                 logger.info(
                     f'{option} keeps {name}: {as_yaml(settings[name])}, with which this run has started. To change '
                     'it, set that option.'
                 )
         if digest and settings.get(_DIGEST, digest) != digest:
+            now = 'the bundled T' if holder.has_bundled_t else 'its checkpoint'
+            fix = 'set path to its file. The changelog shows where to get an earlier bundled T'
             logger.warning(
-                f'{option} continues with another loss network T, because '
-                f'{"the bundled T" if holder.has_bundled_t else "its checkpoint"} differs from the T that this run has '
-                'used so far. To keep the earlier T, set path to its file.'
+                f'{option} continues with another loss network T, because {now} differs from the T that this run has '
+                f'used so far. To keep that T, {fix if settings[_DIGEST] else "set path to the training state"}.'
             )

@@ -192,6 +192,19 @@ def test_fork_without_registries_warns_of_drowned_losses_and_ignored_options(old
     assert 'train.freeze_g has no effect' in output
 
 
+@pytest.mark.slow
+def test_fork_without_registries_finds_the_losses_in_its_own_module(old_fork, python):
+    (old_fork / '__init__.py').touch()
+    (old_fork / 'models').mkdir()
+    (old_fork / 'models/base_model.py').write_text('class BaseModel:\n    def __init__(self, opt): self.opt = opt')
+    (old_fork / 'models/losses.py').write_text('class HuberLoss: pass')
+    code = (
+        'from basicsr.models import base_model, losses; base_model.BaseModel({}); '
+        'print(losses.HuberLoss.__module__, losses.CombinedLoss.__module__)'
+    )
+    assert 'basicsr.models.losses dlvr_plugin.losses.combined_loss' in python('-c', code, path=[old_fork.parent])
+
+
 MODEL_WITHOUT_REGISTRIES = """
 import basicsr.losses, torch
 from basicsr.models.base_model import BaseModel

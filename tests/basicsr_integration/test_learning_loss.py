@@ -1,18 +1,22 @@
 """The paper's losses as entries of a stock model: what a run logs, saves and keeps when it resumes."""
 
 import re
+from types import SimpleNamespace
 
 import pytest
 import torch
 from basicsr.losses import build_loss
 from basicsr.models import build_model
 from basicsr.models.base_model import BaseModel
+from basicsr.utils import MessageLogger
 from basicsr.utils.registry import ARCH_REGISTRY, MODEL_REGISTRY
 from tensorboard.backend.event_processing.event_accumulator import EventAccumulator
 
 from dlvr_plugin.archs import LossNetT
+from dlvr_plugin.basicsr_integration.patches.loss_states import additions_to_state
 from dlvr_plugin.basicsr_integration.patches.unused_losses import watch_losses
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.weights.checkpoint import read_weights
 from tests.basicsr_integration.stock_runs import image_options, stock_options, weights_in
 from tests.models.conftest import model_options
 from tests.training.runs import assert_equal, go_back_to
@@ -69,10 +73,13 @@ def test_model_in_a_modified_loop_logs_the_accuracy_of_t(tmp_path):
     opt['train']['perceptual_opt'] = LEARNING
     model = build_model(opt)
     watch_losses(model, [])
+    written = []
+    _logger = MessageLogger(opt, 1, SimpleNamespace(add_scalar=lambda *values: written.append(values)))
     model.cri_perceptual.net_t.classifier[3].bias.data.fill_(100)  # every patch is called real
     model.feed_data({'lq': torch.rand(2, 3, 8, 8), 'gt': torch.rand(2, 3, 32, 32)})
     model.optimize_parameters(1)
     log = model.get_current_log()
+    assert written == [('learning_rate/g', 1e-3, 1)]
     assert (log['t_acc_percep'], log['l_t_percep']) == (0.5, pytest.approx(100, abs=1))
 
 
@@ -105,6 +112,45 @@ def test_loss_that_is_added_on_resuming_gets_the_current_defaults(entry_point, c
     assert entry_point(opt, '--auto_resume') == 0
     settings = torch.load(state_file(tmp_path, 4), weights_only=True)['loss_settings']['cri_perceptual']
     assert (settings['random_shift'], settings['flips']) == (None, None)
+
+
+def resumed(tmp_path, before, after, *, is_earlier=False):
+    """Return the loss of a model with the options ``after``, which has resumed a run with the options ``before``."""
+    models = []
+    for loss in (before, after):
+        opt = image_options(tmp_path / str(len(models))) | {'is_train': True, 'dist': False}
+        opt['train']['perceptual_opt'] = {'type': 'DiscriminativeSpaceLoss', **loss}
+        models.append(build_model(opt))
+    state = {name: [each.state_dict() for each in getattr(models[0], name)] for name in ('optimizers', 'schedulers')}
+    models[1].resume_training(state | ({'options': models[0].opt} if is_earlier else additions_to_state(models[0])))
+    return models[1].cri_perceptual
+
+
+@pytest.mark.parametrize('is_earlier', [False, True])
+def test_removed_shift_gives_the_current_default(tmp_path, is_earlier):
+    given = {'random_shift': 8} if is_earlier else {**LEARNING, 'random_shift': 8, 'flips': True, 'layers': [1]}
+    assert resumed(tmp_path, given, {} if is_earlier else LEARNING, is_earlier=is_earlier).random_shift is None
+
+
+def test_flips_that_are_added_to_an_earlier_run_get_their_shift(tmp_path):
+    assert resumed(tmp_path, {}, {'flips': True}, is_earlier=True).random_shift is None
+
+
+def test_freezing_a_learning_t_on_resuming_reports_the_other_t(tmp_path, host_log):
+    resumed(tmp_path, LEARNING, {})
+    assert any('another loss network' in line and 'path to the training state' in line for line in host_log)
+
+
+def test_shallower_t_restarts_with_all_its_layers(tmp_path):
+    shallow = {**LEARNING, 'network_t': {**TINY, 'num_feat': [4, 4]}}
+    assert resumed(tmp_path, LEARNING, shallow).matching.layers == (1, 2)
+
+
+@pytest.mark.parametrize('width', [256, 64])
+def test_model_starts_from_the_bundled_t_by_name(width):
+    opt = model_options('EDVRModel') | {'network_t': {'type': 'LossNetT', 'num_feat_classifier': width}}
+    opt['path']['pretrain_network_t'] = 'bundled_t'
+    assert build_model(opt).net_t.classifier[1].bias.equal(read_weights('bundled_t')['classifier.1.bias'][:width])
 
 
 class DeepT(LossNetT):

@@ -77,6 +77,21 @@ def test_bundled_loss_network_penalizes_blur_more_than_brightness_shift():
         build_loss({'type': 'DiscriminativeSpaceLoss', 'network_t': {'type': 'LossNetT'}})
 
 
+def test_state_with_the_narrower_classifier_of_an_earlier_bundled_t_loads():
+    saved, loss = LossNetT(num_feat_classifier=64).state_dict(prefix='net_t.'), DiscriminativeSpaceLoss()
+    loss.load_state_dict(saved)
+    torch.testing.assert_close(loss.state_dict(), saved, atol=0, rtol=0)
+
+
+def test_bundled_t_also_fits_a_narrower_classifier():
+    narrow = DiscriminativeSpaceLoss(path='bundled_t', network_t={'type': 'LossNetT', 'num_feat_classifier': 64})
+    whole, pair = DiscriminativeSpaceLoss(), torch.rand(2, 1, 3, 32, 32)
+    assert narrow(*pair) == whole(*pair)
+    assert narrow.net_t.classifier[1].weight.equal(whole.net_t.classifier[1].weight[:64])
+    with pytest.raises(CheckpointError, match='network_t'):
+        DiscriminativeSpaceLoss(path='bundled_t', network_t={'type': 'LossNetT', 'num_feat': [4, 4, 4, 4]})
+
+
 def test_loss_weight_scales_the_loss_and_can_be_changed():
     output, gt = torch.rand(2, 1, 3, 32, 32)
     unit, _ = build_loss({'type': 'DiscriminativeSpaceLoss'})(output, gt)

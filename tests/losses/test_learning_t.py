@@ -180,6 +180,34 @@ def test_argument_of_a_learning_t_requires_train_t(argument):
         DiscriminativeSpaceLoss(**argument)
 
 
+@pytest.mark.parametrize(
+    'change',
+    [
+        lambda loss: setattr(loss, 'net_t', LossNetT(num_feat=(4, 4), num_feat_classifier=4)),
+        lambda loss: setattr(loss.net_t.extractor[0], 'norm', nn.Identity()),
+        lambda loss: loss.net_t.extractor[0].requires_grad_(False),
+        lambda loss: loss.net_t.extractor.append(nn.Conv3d(4, 4, 1)),
+    ],
+)
+def test_t_that_is_changed_after_construction_learns_and_resumes(change):
+    criterion, resumed = tiny(), tiny()
+    for each in (criterion, resumed):
+        change(each)
+    before = criterion.net_t.classifier[1].weight.clone()
+    gradient_of(criterion.train(), *batch(0))
+    assert not before.equal(criterion.net_t.classifier[1].weight)
+    assert (len(criterion.matching.layers), list(criterion.parameters())) == (len(criterion.net_t.extractor), [])
+    resumed.load_state_dict(criterion.state_dict())
+    assert_identical(*(gradient_of(each, *batch(1)) for each in (criterion, resumed)))
+
+
+def test_learning_rate_can_be_changed():
+    criterion = tiny()
+    before, criterion.lr = copy.deepcopy(list(criterion.net_t.parameters())), 0.0
+    gradient_of(criterion, *batch(0))
+    assert_identical(list(criterion.net_t.parameters()), before)
+
+
 def train_on_rank(rank, folder):
     dist.init_process_group('gloo', init_method=(folder / 'store').as_uri(), rank=rank, world_size=2)
     torch.manual_seed(rank)

@@ -44,6 +44,7 @@ CHANGES = {
     'group norm': replace_in(0, 'norm', lambda: nn.GroupNorm(2, 4)),
     'no norm': replace_in(0, 'norm', nn.Identity),
     'another block': lambda net: net.extractor.append(nn.Sequential(nn.Conv3d(4, 4, 3, padding=1), nn.Tanh())),
+    'in-place activation': lambda net: net.classifier.__setitem__(0, nn.LeakyReLU(0.1, inplace=True)),
     'plain convolution': lambda net: net.classifier.__setitem__(1, nn.Conv3d(4, 4, 3, (1, 2, 2), 1)),
     'longer classifier': lambda net: net.classifier.insert(2, nn.GroupNorm(2, 4)),
     'another classifier': lambda net: setattr(net, 'classifier', nn.Conv3d(4, 1, 3, padding=1)),
@@ -87,6 +88,13 @@ def test_features_logits_and_gradients_equal_those_of_calling_each_layer(change,
         for pair, each in ((joint[2:], net), (logits, plain))
     )
     torch.testing.assert_close(found, expected)
+
+
+def test_block_takes_and_returns_the_layout_of_conv3d():
+    net, clip = changed_network('none'), torch.rand(2, 3, 3, 16, 16).double()
+    expected = net.extract(clip)
+    net.extractor[0] = nn.Sequential(net.extractor[0], nn.Dropout3d(0))
+    torch.testing.assert_close(net.extract(clip), expected)
 
 
 def test_joint_statistics_of_the_fast_path_equal_batch_norm_over_all_frames():

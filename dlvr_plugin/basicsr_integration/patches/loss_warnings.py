@@ -12,8 +12,8 @@ from dlvr_plugin.run_checks.loss_options import warn_of_drowned_losses
 
 
 @functools.cache
-def install() -> None:
-    """Make every model warn about drowned or unused losses and ignored options. Repeated calls have no effect."""
+def install(*losses: type) -> None:
+    """Make every model find ``losses``, and warn about drowned or unused losses and ignored options."""
     model = from_basicsr('models.base_model', 'BaseModel')
     if is_missing(model):
         return
@@ -21,6 +21,8 @@ def install() -> None:
 
     @functools.wraps(original)
     def initialize(self: Any, /, *args: Any, **kwargs: Any) -> Any:
+        for loss in losses if (module := sys.modules.get('basicsr.models.losses')) else ():
+            vars(module).setdefault(loss.__name__, loss)  # such a fork looks up its losses in this module
         result = original(self, *args, **kwargs)
         with suppress(Exception):  # the fork's options may have any form, and a check must not end its run
             _warn(self)

@@ -2,6 +2,7 @@
 
 import atexit
 import functools
+import sys
 import weakref
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -13,16 +14,21 @@ from dlvr_plugin.run_checks.loss_sections import LossSection, find_loss_sections
 from dlvr_plugin.run_checks.loss_use import LossUse
 from dlvr_plugin.training.loss_log import log_learning_rates, loss_values
 
+_message_logger: Function = type(None)  # returns the script's MessageLogger while it exists
 
-def watch_losses(model: Any, sections: Sequence[LossSection], tb_logger: Any = None) -> None:
+
+def watch_losses(model: Any, sections: Sequence[LossSection]) -> None:
     """Watch and log the model's losses until the run ends. ``sections`` precede the model's build."""
     _end_run_at_exit()
+    for package in {each.__module__.partition('.')[0] for each in type(model).__mro__}:
+        if logger := getattr(sys.modules.get(f'{package}.utils.logger'), 'MessageLogger', None):
+            _remember_writer(logger)
     with suppress(AttributeError, TypeError):  # the model need not be a BasicSR model
         steps = _Steps(LossUse(model, sections))
         adapters: dict[str, Function] = {
             'optimize_parameters': steps.optimize,
             'update_learning_rate': steps.schedule,
-            'get_current_log': functools.partial(steps.log, weakref.ref(model), tb_logger),
+            'get_current_log': functools.partial(steps.log, weakref.ref(model)),
         }
         for name, adapter in adapters.items():
             if callable(method := getattr(model, name, None)):
@@ -42,6 +48,18 @@ def install(base_model: type) -> None:
         return result
 
     base_model.__init__ = wrap(base_model.__init__, initialize)  # type: ignore[misc]
+
+
+@functools.cache
+def _remember_writer(message_logger: type) -> None:
+    """Find the TensorBoard writer of any script, which passes it only to its ``MessageLogger``."""
+
+    def initialize(original: Function, logger: Any, /, *args: Any, **kwargs: Any) -> Any:
+        global _message_logger
+        _message_logger = weakref.ref(logger)
+        return original(logger, *args, **kwargs)
+
+    message_logger.__init__ = wrap(message_logger.__init__, initialize)  # type: ignore[misc]
 
 
 @functools.cache
@@ -69,11 +87,11 @@ class _Steps:
             self._start(original, args, kwargs)
         return original(*args, **kwargs)
 
-    def log(self, find_model: Function, tb_logger: Any, original: Function, /, *args: Any, **kwargs: Any) -> Any:
+    def log(self, find_model: Function, original: Function, /, *args: Any, **kwargs: Any) -> Any:
         values, model = original(*args, **kwargs), find_model()
         if not isinstance(values, Mapping) or hasattr(model, 'run_state'):  # the safeguards complete the log
             return values
-        log_learning_rates(tb_logger, model, self._current_iter)
+        log_learning_rates(getattr(_message_logger(), 'tb_logger', None), model, self._current_iter)
         # A fork may log in only one process, so the values are not averaged.
         return {**values, **found} if (found := loss_values(model)) else values
 

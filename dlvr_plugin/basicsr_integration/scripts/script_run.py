@@ -171,7 +171,7 @@ def _make_folders(make: Callable[..., Any], opt: dict[str, Any], /, *args: Any, 
     return make(opt, *args, **kwargs)
 
 
-def _build_plain_model(build: Callable[..., Any], opt: dict[str, Any], tb_logger: Any) -> Any:
+def _build_plain_model(build: Callable[..., Any], opt: dict[str, Any]) -> Any:
     """Build the model as the script would. Even a file without the plugin's classes may hold a self-training loss."""
     check_devices(opt)  # only now, because a script may set CUDA_VISIBLE_DEVICES after parsing its options
     get_logger().info(describe_devices(opt))
@@ -188,7 +188,7 @@ def _build_plain_model(build: Callable[..., Any], opt: dict[str, Any], tb_logger
     finish_freezing(model)
     has_t = opt['is_train'] and (hasattr(model, 'perceptual_calls') or learned_losses_of(model))
     if has_t or any(each.is_of_plugin for each in sections):
-        unused_losses.watch_losses(model, sections, tb_logger)
+        unused_losses.watch_losses(model, sections)
     return model
 
 
@@ -210,7 +210,6 @@ class _PlainRun:
         self._val_loaders: dict[str, Any] = {}
         self._warnings = list(warnings)
         self._train_set: Any = None
-        self._tb_logger: Any = None
 
     def adapt(self, script: dict[str, Any]) -> None:
         """Wrap the functions that the BasicSR script has."""
@@ -219,12 +218,7 @@ class _PlainRun:
     def _adapters(self) -> dict[str, Callable[..., Any]]:
         names = ('CPUPrefetcher', 'CUDAPrefetcher') if self._capabilities.has_safeguards else ()
         prefetchers = dict.fromkeys(names, self._build_prefetcher)
-        builders = {'build_dataloader': self.build_dataloader, 'build_model': self._call_build_model}
-        return {**builders, 'init_tb_logger': self._build_tb_logger, **prefetchers}
-
-    def _build_tb_logger(self, build: Function, /, *args: Any, **kwargs: Any) -> Any:
-        self._tb_logger = build(*args, **kwargs)
-        return self._tb_logger
+        return {'build_dataloader': self.build_dataloader, 'build_model': self._call_build_model, **prefetchers}
 
     def _build_prefetcher(self, build: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         prefetcher = build(*args, **kwargs)
@@ -248,7 +242,7 @@ class _PlainRun:
         """Build and check the model. A modified script may use it in any way, so its data is not sampled."""
         for warning in self._warnings:
             get_logger().warning(warning)
-        model, is_unmodified = _build_plain_model(build, opt, self._tb_logger), self._capabilities.has_safeguards
+        model, is_unmodified = _build_plain_model(build, opt), self._capabilities.has_safeguards
         loaders = self._val_loaders if is_unmodified and opt.get('val') is not None else {}
         pairs: Pairs = 'known' if is_unmodified else 'none'
         check_start(model, loaders, train_set=self._train_set, pairs=pairs, has_own_loop=True)
@@ -283,7 +277,7 @@ class _ScriptRun(_PlainRun):
     def build_model(self, build: Callable[..., Any], opt: dict[str, Any]) -> Any:
         """Build and check the model, and install the safeguards and the plugin's validation loop."""
         self._prepare(opt)
-        model = _build_plain_model(build, opt, self._tb_logger)
+        model = _build_plain_model(build, opt)
         if hasattr(model, 'validation'):
             model.validation = wrap(model.validation, partial(validate_in_place_of, model))
         if opt['is_train']:

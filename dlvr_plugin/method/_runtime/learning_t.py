@@ -1,6 +1,7 @@
 """The paper's alternating step inside one call, for ``DiscriminativeSpaceLoss(train_t=True)``."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from typing import Any
 
 import torch
 from torch import Tensor
@@ -40,6 +41,14 @@ class LearningT(SelfTrainingLoss):
     def _precision(self, dtype: torch.dtype) -> torch.dtype:
         return torch.promote_types(dtype, torch.float32)  # T's unscaled gradients would underflow in float16
 
+    def _prepare_to_load(self, saved: Mapping[str, Any], metadata: Mapping[str, Any]) -> None:
+        self.learner.follow_network()
+        super()._prepare_to_load(saved, metadata)
+
+    def _save_to_state_dict(self, *args: Any, **kwargs: Any) -> None:
+        self.learner.follow_network()
+        super()._save_to_state_dict(*args, **kwargs)
+
     def follow(self, frames: Tensor) -> torch.dtype:
         """Move T to the device and the precision of some frames, and return T's data type."""
         self._move_learner(frames.device, frames.dtype)
@@ -63,6 +72,7 @@ class LearningT(SelfTrainingLoss):
 
     def _step(self, output: Tensor, gt: Tensor, match: Callable[[JointPass], Tensor], shift: int, flip: bool) -> Tensor:
         learner, radius = self.learner, (gt.shape[1] - output.shape[1]) // 2
+        learner.follow_network()
         learner.synchronize()
         if flip:
             output, gt = crop_and_flip((output, gt), learner.next_offsets, shift)

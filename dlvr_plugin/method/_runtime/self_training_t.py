@@ -69,6 +69,12 @@ class SelfTrainingT(nn.Module):
     def _trained(self) -> list[Tensor]:
         return [each for each in self.net_t.parameters() if each.requires_grad]
 
+    def follow_network(self) -> None:
+        """Restart the optimizer if the caller has added, removed or frozen parameters of T."""
+        if (size := sum(each.numel() for each in self._trained())) != len(self.exp_avg):
+            self.exp_avg, self.exp_avg_sq = self.exp_avg.new_zeros(size), self.exp_avg.new_zeros(size)
+            self.steps, self.is_synchronized = torch.zeros_like(self.steps), False
+
     @property
     def is_untrained(self) -> bool:
         """True if T has not attempted a training step."""

@@ -91,7 +91,7 @@ class _NotDifferentiable(torch.autograd.Function):
     def backward(ctx: Any, grad_output: Tensor) -> NoReturn:
         raise NotDifferentiableError(
             'A loss that trains its loss network has no second derivative, because the network has changed since the '
-            'call. Exclude it from the terms that are differentiated twice, or use DiscriminativeSpaceLoss.'
+            'call. Exclude it from the terms that are differentiated twice, or use a loss with a frozen T.'
         )
 
 

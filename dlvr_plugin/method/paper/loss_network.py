@@ -195,7 +195,7 @@ class LossNetT(LossNetwork):
     def _features(self, clips: Sequence[Tensor], mask: Tensor | None = None) -> tuple[Tensor, ...]:
         features, inputs = [], clips
         for block in self.extractor:  # the first block joins the clips in time
-            feature = block(*inputs, mask=mask) if isinstance(block, SpatialBlock) else call_on_clips(block, inputs)
+            feature = call_on_clips(block, inputs, mask)
             features.append(feature)
             inputs = [feature]
         return tuple(features)
@@ -224,7 +224,7 @@ class LossNetT(LossNetwork):
     def _has_plain_classifier(self) -> bool:
         """Return True if ``_taps`` can stand in for the classifier's first two layers."""
         layers = self.classifier
-        if not is_plain(layers, nn.Sequential) or len(layers) < 2:
+        if not is_plain(layers, nn.Sequential) or len(layers) < 2 or getattr(layers[0], 'inplace', False):
             return False
         return is_plain(layers[0], nn.LeakyReLU, nn.Identity) and is_plain_conv(layers[1], TemporalConv)
 

@@ -49,12 +49,16 @@ class SpatialBlock(nn.Module):
     def forward(self, *clips: Tensor, mask: Tensor | None = None) -> Tensor:
         """Apply the block to several clips, computing batch norm statistics over all of them.
 
-        Each clip has shape (B, T_i, C_in, H, W), and the output has shape (B, sum(T_i), C_out, H/s, W/s). Passing the
-        clips separately avoids computing input gradients for clips that do not require them. A mask of T's input
-        frames (B, sum(T_i), 1, ...) excludes positions from the statistics, and zeroes their features.
+        As for ``nn.Conv3d``, each clip has shape (B, C_in, T_i, H, W). The output has shape (B, C_out, sum(T_i), H/s,
+        W/s). Passing the clips separately avoids computing input gradients for clips that do not require them. A mask
+        of T's input frames (B, sum(T_i), 1, ...) excludes positions from the statistics, and zeroes their features.
         """
+        return self._by_frame([clip.transpose(1, 2) for clip in clips], mask).transpose(1, 2)
+
+    def _by_frame(self, clips: Sequence[Tensor], mask: Tensor | None) -> Tensor:
+        """Apply the block to clips (B, T_i, C_in, H, W), whose frames are contiguous in memory."""
         if self.negative_slope is not None:
-            clips = tuple(F.leaky_relu(clip, self.negative_slope) for clip in clips)
+            clips = [F.leaky_relu(clip, self.negative_slope) for clip in clips]
         if not is_plain_conv(self.conv, nn.Conv3d) or self.conv.kernel_size[0] != 1:
             features = call_on_clips(self.conv, clips)
         else:
@@ -76,9 +80,12 @@ class SpatialBlock(nn.Module):
         return features.unflatten(0, clip.shape[:2])
 
 
-def call_on_clips(layer: nn.Module, clips: Sequence[Tensor]) -> Tensor:
+def call_on_clips(layer: nn.Module, clips: Sequence[Tensor], mask: Tensor | None = None) -> Tensor:
     """Join clips (B, T_i, C, H, W) in time, and call a layer that expects PyTorch's layout (B, C, T, H, W)."""
-    return layer(_joined(clips).transpose(1, 2).contiguous()).transpose(1, 2)
+    if isinstance(layer, SpatialBlock):
+        return layer(*(clip.transpose(1, 2) for clip in clips), mask=mask).transpose(1, 2)
+    # A copy, because an in-place layer must not change the features that are matched.
+    return layer(_joined(clips).transpose(1, 2).clone(memory_format=torch.contiguous_format)).transpose(1, 2)
 
 
 def _joined(clips: Sequence[Tensor]) -> Tensor:

@@ -10,7 +10,7 @@ from torch import Tensor, nn
 from dlvr_plugin.core.declarations import NOT_EMPTY, NOT_NEGATIVE, check_arguments
 from dlvr_plugin.method._tensors.masks import mask_at
 from dlvr_plugin.method.paper.loss_network import Channels, LossNetT
-from dlvr_plugin.method.paper.spatial_block import Norm, SpatialBlock
+from dlvr_plugin.method.paper.spatial_block import Norm, SpatialBlock, call_on_clips
 from dlvr_plugin.method.recipes.local_filters import fine_detail, local_mean
 
 TEXTURE_CHANNELS = (24, 48, 64)
@@ -70,7 +70,7 @@ class TextureNetT(LossNetT):
     def _features(self, clips: Sequence[Tensor], mask: Tensor | None = None) -> tuple[Tensor, ...]:
         maps = [self._input(torch.cat(tuple(clips), dim=1), mask)]
         for block in self.extractor:
-            maps.append(F.leaky_relu(block(maps[-1], mask=mask), self.negative_slope))
+            maps.append(F.leaky_relu(call_on_clips(block, maps[-1:], mask), self.negative_slope))
         return tuple(maps[1:])
 
     def matched_features(self, features: tuple[Tensor, ...], mask: Tensor | None = None) -> tuple[Tensor, ...]:
