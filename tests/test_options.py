@@ -137,14 +137,14 @@ def test_each_training_file_leads_to_a_test_file_or_a_later_stage():
     assert [name for name in TRAIN_FILES if f'pretrain_network_g: experiments/{Path(name).stem}/' not in text] == []
 
 
-@pytest.mark.parametrize('path', sorted(OPTIONS.rglob('train_*_mixed_losses.yml')), ids=lambda path: path.stem)
+@pytest.mark.parametrize('path', sorted(OPTIONS.glob('train/*/train_*_mixed_losses.yml')), ids=lambda path: path.stem)
 def test_mixing_file_has_the_measured_settings(path):
     measured, train = (
         read_options(each)['train'] for each in (OPTIONS / 'published/train_EDVR_S_mixed_losses.yml', path)
     )
     for key in ('optim_g', 'total_iter', 'pixel_opt'):
         assert train[key] == measured[key]
-    assert (train['perceptual_opt'] | {'path': None}).items() <= measured['perceptual_opt'].items()
+    assert train['perceptual_opt'] | {'path': None} == measured['perceptual_opt'] | {'path': None}
 
 
 @pytest.mark.parametrize('name', [name for name in TEST_FILES if '/small/' not in name])

@@ -18,7 +18,6 @@ _LARGEST_RATIO = {'sum': 100, 'mean': 10_000}
 _PSNR_GRADIENT = 275  # as a multiple of the gradient of L1: 8.7 / RMSE, at 30 dB
 _LARGEST_EMA_REMAINDER = 0.05  # the fraction of the initial weights in the final EMA weights
 _FROZEN_CONTENT_LOSSES = ('DiscriminativeSpaceLoss', 'ContentMatchingLoss')
-_HUBER_WEIGHT_WITH_FROZEN_T = 50  # measured in docs/results.md; lower weights cause strong strokes
 _UNKNOWN_CROP = 64  # pixels; a small guess if the dataset has no gt_size
 # The section in which each model with a loss network has its own loss, and the keys of its weight with their defaults.
 _LOSSES_OF_MODELS = {
@@ -76,7 +75,7 @@ def find_drowned_losses(opt: Mapping[str, Any]) -> Iterator[Problem]:
         elif reduction == 'sum':
             name = 'reduction'
             frozen = _weight_of_frozen_t(victims, losses) if section['type'] == 'HuberLoss' else 0
-            advised = _HUBER_WEIGHT_WITH_FROZEN_T * frozen / factor if frozen else 1
+            advised = frozen / factor if frozen else 1
             message = (
                 f'is sum, so this loss adds up about {count:,} values with loss_weight {shown}. The losses of the '
                 f'plugin are means, so {effect}. Set reduction: mean and a loss_weight of about {advised:g}.'

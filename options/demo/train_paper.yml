@@ -62,11 +62,11 @@ train:
     betas: [0.9, 0.99]
   optim_t:
     type: Adam
-    lr: !!float 2e-4
+    lr: !!float 1e-5
     betas: [0.9, 0.99]
   scheduler:  # for G; counts from the start of alternating training
     type: CosineAnnealingRestartLR
-    periods: [310]
+    periods: [320]
     restart_weights: [1]
     eta_min: !!float 1e-4
   scheduler_t:
@@ -74,7 +74,7 @@ train:
     milestones: [1000000]  # after the last iteration, so the learning rate stays constant
     gamma: 0.5
   total_iter: 320
-  init_t_iters: 10
+  init_t_iters: 0
   warmup_iter: 10
   pixel_opt:
     type: HuberLoss

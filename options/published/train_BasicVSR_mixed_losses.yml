@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../schema.json
 # Fine-tune the official BasicVSR's reconstruction layers in a stock model, with the paper's losses and the bundled T.
 # The data and the cached features are those of train_BasicVSR_zoo_replication.yml.
-# Run it with: python scripts/benchmarks/quality/mixing.py basicvsr recommended
+# Run it with: python scripts/benchmarks/quality/mixing.py basicvsr defaults
 name: train_BasicVSR_mixed_losses
 imports: [options/published/basicvsr_cache.py]
 model_type: SRModel
@@ -43,7 +43,6 @@ train:
   total_iter: 800
   pixel_opt:
     type: HuberLoss
-    loss_weight: 10.0
   perceptual_opt:
     type: DiscriminativeSpaceLoss
 

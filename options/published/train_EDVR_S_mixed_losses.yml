@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
 # Fine-tune all layers of edvr-s-pixel in the stock EDVRModel, with the paper's losses and the bundled T.
-# Run it with: python scripts/benchmarks/quality/mixing.py edvr recommended
+# Run it with: python scripts/benchmarks/quality/mixing.py edvr defaults
 name: train_EDVR_S_mixed_losses
 model_type: EDVRModel
 scale: 4
@@ -51,7 +51,6 @@ train:
   total_iter: 800
   pixel_opt:
     type: HuberLoss
-    loss_weight: 10.0
   perceptual_opt:
     type: DiscriminativeSpaceLoss
 

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
 # Fine-tune ovd-s-pixel for deblurring in the stock VideoRecurrentModel, with the paper's losses and the bundled T.
-# Run it with: python scripts/benchmarks/quality/mixing.py ovd recommended
+# Run it with: python scripts/benchmarks/quality/mixing.py ovd defaults
 name: train_OVD_S_mixed_losses
 model_type: VideoRecurrentModel
 scale: 1
@@ -48,7 +48,6 @@ train:
   total_iter: 800
   pixel_opt:
     type: HuberLoss
-    loss_weight: 10.0
   perceptual_opt:
     type: DiscriminativeSpaceLoss
 

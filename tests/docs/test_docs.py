@@ -213,15 +213,19 @@ def test_options_are_accepted(block, tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize('page', ['README.md', 'docs/mix.md'])
-def test_snippet_turns_a_pixel_file_into_one_with_all_three_losses(page):
+def test_snippet_turns_a_pixel_file_into_one_with_the_measured_settings(page):
     blocks = blocks_of(REPOSITORY / page, (REPOSITORY / page).read_text('utf-8'))
-    (snippet,) = [yaml.safe_load(each.code) for each in blocks if 'type: DiscriminativeSpaceLoss' in each.code]
+    (snippet,) = [yaml.safe_load(each.code) for each in blocks if 'type: HuberLoss' in each.code]
     opt = read_options(REPOSITORY / 'options/train/EDVR/pretrain_EDVR_M_x4_SR_REDS.yml')
-    opt['datasets']['train'].update(snippet['datasets']['train'])
     opt['train'].update(snippet['train'])
     assert find_problems(opt, is_train=True)[1] == []
-    assert (opt['datasets']['train']['type'], opt['train']['tsa_iter']) == ('REDSRecurrentDataset', None)
-    assert (opt['train']['total_iter'], opt['train']['optim_g']['lr']) == (2000, 1e-5)
+    train, measured = (
+        opt['train'],
+        read_options(REPOSITORY / 'options/published/train_EDVR_S_mixed_losses.yml')['train'],
+    )
+    assert (train['tsa_iter'], train['optim_g']['lr']) == (None, measured['optim_g']['lr'])
+    for key in ('total_iter', 'ema_decay', 'pixel_opt', 'perceptual_opt'):
+        assert train[key] == measured[key]
 
 
 def _merge(opt: dict, part: dict) -> dict:

@@ -72,7 +72,7 @@ def test_mixed_option_file_trains_the_stock_model_on_equation_six():
     torch.manual_seed(1)
     content, relation, _ = terms(*shift_at_random(frames, 8, flip=True))
     assert log['l_percep'] == pytest.approx((content + relation).item(), abs=relation.item() / 100)
-    assert log['l_pix'] == pytest.approx(opt['train']['pixel_opt']['loss_weight'] * terms(*frames)[2].item(), rel=1e-5)
+    assert log['l_pix'] == pytest.approx(terms(*frames)[2].item(), rel=1e-5)
 
 
 @pytest.mark.parametrize('name', ['DiscriminativeSpaceLoss', 'ContentMatchingLoss', 'RelationMatchingLoss'])

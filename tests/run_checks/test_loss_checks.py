@@ -67,10 +67,10 @@ def test_drowned_loss_causes_one_warning(changes, parts):
 @pytest.mark.parametrize(
     ('pixel', 'perceptual', 'weight'),
     [
-        (SUMMED_HUBER, FROZEN, 50),
-        (SUMMED_HUBER, {'type': 'ContentMatchingLoss'}, 50),
-        (SUMMED_HUBER, {**FROZEN, 'loss_weight': 0.1}, 5),
-        ({'type': 'CombinedLoss', 'losses': [SUMMED_HUBER, FROZEN], 'weights': [50, 1]}, None, 1),
+        (SUMMED_HUBER, FROZEN, 1),
+        (SUMMED_HUBER, {'type': 'ContentMatchingLoss', 'loss_weight': 4}, 4),
+        (SUMMED_HUBER, {**FROZEN, 'loss_weight': 0.1}, 0.1),
+        ({'type': 'CombinedLoss', 'losses': [SUMMED_HUBER, FROZEN], 'weights': [2, 1]}, None, 0.5),
         (SUMMED_HUBER, LEARNED, 1),
         (SUM, FROZEN, 1),
     ],

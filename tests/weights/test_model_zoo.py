@@ -13,11 +13,13 @@ from basicsr.data.data_util import read_img_seq
 from basicsr.utils import tensor2img
 from safetensors.torch import load_file, save
 
+from dlvr_plugin.archs import LossNetT
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import CheckpointError, DataError
 from dlvr_plugin.core.random_state import seeded_on_cpu
 from dlvr_plugin.weights.checkpoint import checkpoint_bytes, read_weights
 from dlvr_plugin.weights.model_zoo import BASICVSR, FINETUNED_FOLDER, FINETUNED_MODELS, NAMED_MODELS
+from scripts.bundled_model import pack_t
 from tests.basicsr_integration import conftest
 from tests.conftest import make_clip
 from tests.helpers import REPOSITORY, make_lq, read_options
@@ -130,3 +132,13 @@ def test_demo_file_finds_the_bundled_t_outside_the_checkout(tmp_path, monkeypatc
     path.parent.mkdir(parents=True)
     path.write_bytes(save({'own': torch.ones(1)}))
     assert list(read_weights(path)) == ['own']
+
+
+def test_packed_t_has_the_logits_of_its_source_and_a_scaled_last_layer(tmp_path):
+    source, packed, clip = LossNetT().half().float().eval(), LossNetT().eval(), torch.rand(1, 3, 3, 32, 32)
+    source.extractor[3].norm.bias.data.normal_(0, 0.1)
+    (tmp_path / 't.safetensors').write_bytes(pack_t.pack(source.state_dict()))
+    packed.load_state_dict(read_weights(tmp_path / 't.safetensors'))
+    before, after = (each.extract(clip)[-1] for each in (source, packed))
+    torch.testing.assert_close(after, 3 / 8 * before)
+    torch.testing.assert_close(packed.classify(after), source.classify(before), atol=1e-4, rtol=0)

@@ -34,7 +34,7 @@ network_g:
 
 path:
   pretrain_network_g: experiments/train_EDVR_M_x4_SR_REDS_mixed_losses/models/net_g_latest.pth
-  param_key_g: params
+  param_key_g: params_ema
   strict_load_g: true
 
 val:

@@ -2,9 +2,9 @@
 # Fine-tune BasicSR's official EDVR-M (x4) in the stock EDVRModel, with the paper's content, relation and Huber losses.
 # REDSRecurrentDataset returns the whole ground-truth window, which the relation loss requires.
 # To train with DLVR_PATCHES=0, pass --codec png to prepare_reds.sh. On a CPU, also pass --force_yml 'val=~'.
-# Differences from the paper: T is the bundled network and stays frozen, its input is shifted at random, the pixel
-# loss has the weight 50, and the run is short. These settings were measured on a smaller EDVR with other data and a
-# batch size of 1 (docs/results.md#mixing).
+# Differences from the paper: T is the bundled network and stays frozen, its input is shifted and flipped at random, and
+# the run is short, at a higher learning rate. These settings were measured on a smaller EDVR with other data and a
+# batch size of 2 (docs/results.md#mixing).
 # Download the weights first: dlvr models --download edvr-m-reds
 # This file has run only for a few iterations, with random weights and a small stand-in for the data.
 name: train_EDVR_M_x4_SR_REDS4_mixed_losses
@@ -68,35 +68,27 @@ path:
   resume_state: ~
 
 train:
+  ema_decay: 0.98
   optim_g:
     type: Adam
-    lr: !!float 1e-5
-    weight_decay: 0
+    lr: !!float 1e-4
     betas: [0.9, 0.99]
   scheduler:
     type: MultiStepLR
     milestones: [200000]
     gamma: 0.5
 
-  total_iter: 2000  # the generator can exploit a frozen T in a longer run
+  total_iter: 800  # the generator can exploit a frozen T in a longer run
   warmup_iter: -1
 
   pixel_opt:
     type: HuberLoss
-    loss_weight: 50.0  # lower weights cause strong strokes and false outlines
-    delta: 0.01
   perceptual_opt:
     type: DiscriminativeSpaceLoss  # ContentMatchingLoss plus RelationMatchingLoss
     path: ~  # the bundled T, or a net_t_*.pth
-    random_shift: 16  # reduces grid artifacts
-    content_weight: 1.0
-    relation_weight: 1.0
-    radius: 1
-    layers: [1, 2, 3, 4]
-    delta: 0.01
 
 val:  # BasicSR's own validation supports these options. The test file adds LPIPS and tOF.
-  val_freq: 1000
+  val_freq: 400
   save_img: false
   metrics:
     psnr:
@@ -106,7 +98,7 @@ val:  # BasicSR's own validation supports these options. The test file adds LPIP
 
 logger:
   print_freq: 100
-  save_checkpoint_freq: 500
+  save_checkpoint_freq: 400
   use_tb_logger: true
   wandb:
     project: ~

@@ -65,33 +65,27 @@ path:
   resume_state: ~
 
 train:
+  ema_decay: 0.98
   optim_g:
     type: Adam
-    lr: !!float 1e-5
-    weight_decay: 0
+    lr: !!float 1e-4
     betas: [0.9, 0.99]
   scheduler:
     type: MultiStepLR
     milestones: [200000]
     gamma: 0.5
 
-  total_iter: 2000  # the generator can exploit a frozen T in a longer run
+  total_iter: 800  # the generator can exploit a frozen T in a longer run
   warmup_iter: -1
 
   pixel_opt:
     type: HuberLoss
-    loss_weight: 50.0  # lower weights cause strong strokes and false outlines
-    delta: 0.01
   perceptual_opt:
     type: DiscriminativeSpaceLoss
     path: experiments/train_EDVR_M_x4_SR_REDS_DiscriminativeSpace/models/net_t_latest.pth
-    random_shift: 16  # reduces grid artifacts
-    content_weight: 1.0
-    layers: [1, 2, 3, 4]
-    delta: 0.01
 
 val:
-  val_freq: 1000
+  val_freq: 400
   save_img: false
   skip_frames: 2
   metrics:
@@ -108,7 +102,7 @@ val:
 
 logger:
   print_freq: 100
-  save_checkpoint_freq: 500
+  save_checkpoint_freq: 400
   use_tb_logger: true
   wandb:
     project: ~

@@ -5,7 +5,7 @@ from pathlib import Path
 from statistics import fmean
 
 from replication_tables import absolute_table, full_run_table, study_table
-from runs import markdown
+from runs import format_mean, markdown
 from tables import COLUMNS, RATERS, Row, grouped, rating_table, read_csv, score_table
 from tasks import BLENDED, PREVIOUS, START, VALIDATION
 
@@ -18,10 +18,6 @@ _NAMES = {
     'control-l1': 'edvr-s-l1',
     'control-paper': 'edvr-s-paper-plain',
     'recipe': 'edvr-s-joint',
-    'Mixed EDVR': 'edvr-s-mixed',
-    'Mixed BasicVSR': 'basicvsr-mixed',
-    'EDVR with pixel weight 10': 'edvr-s-mixed-10',
-    'BasicVSR with pixel weight 10': 'basicvsr-mixed-10',
     'paper': 'demo_train_paper',
     'learned': 'demo_train_learned',
 }
@@ -44,6 +40,20 @@ _HEADLINE = {
     'edvr-s-pixel': 'Small EDVR before fine-tuning',
     'edvr-s-replication': "Small EDVR with the paper's method",
 }
+_MIXING = {
+    START: START,
+    'defaults': 'Defaults: bundled T, frozen',
+    'huber_3': 'Huber weight 3',
+    'l1': 'L1, and weight 100',
+    'long': '2,400 iterations',
+    'learning': 'Bundled T, learning',
+    'unscaled_t': 'Bundled T without the scaling',
+    'untrained_t': 'Control: untrained T',
+    'old_t': 'Control: bundled T of 0.11',
+    'lpips': 'Control: L1 and LPIPS',
+    'deblurring_t': 'T trained for deblurring',
+}
+_GENERATORS = {'basicvsr': 'BasicVSR', 'edvr': 'Small EDVR', 'ovd': 'Small OVD'}
 _INITIAL_PHASE = 20_000  # iterations of the full runs that leave the generator unchanged
 
 
@@ -70,8 +80,8 @@ def doc_table(files: str, view: str | None) -> str:
         return mean_table(rows, VALIDATION, labels, (*_MAIN_SCORES, 'grid', 'mosaic', 'chroma_noise', 'color_drift'))
     if view == 'deblurring':
         return mean_table(rows, 'REDS', {row['method']: row['method'] for row in rows}, (*_MAIN_SCORES, 'grid'))
-    if view == 'changes':
-        return change_table(list(tables.values()))
+    if view == 'mixing':
+        return mixing_table(tables)
     if files.endswith('ratings.csv'):
         comparisons = grouped(map(_against_baseline, rows), 'method', 'rival').values()
         return rating_table([row for each in comparisons if len(grouped(each, 'rater')) >= RATERS for row in each])
@@ -107,23 +117,23 @@ def _mean(clips: Sequence[Row], key: str) -> float:
     return fmean(float(clip[key]) for clip in clips)
 
 
-def change_table(tables: Sequence[Sequence[Row]]) -> str:
-    """Format how each method differs from the first one of its file. A cell lists the test sets in their order."""
-    lines = []
-    for rows in tables:
-        clips, sets = grouped(rows, 'method', 'set'), [name for (name,) in grouped(rows, 'set')]
-        start, *others = (method for (method,) in grouped(rows, 'method'))
-        for method in others:
-            cells = []
-            for key in _MAIN_SCORES:
-                pairs = ((_mean(clips[start, name], key), _mean(clips[method, name], key)) for name in sets)
-                changes = (f'{b - a:+.2f}' if key == 'psnr' else f'{100 * (b / a - 1):+.0f}' for a, b in pairs)
-                cells.append(', '.join(changes))
-            for key in ('grid', 'mosaic'):
-                cells.append(', '.join(f'{_mean(clips[method, name], key):.1f}' for name in sets))
-            lines.append([method, *cells])
-    artifacts = (f'{name} after training (%) ↓' for name in ('Grid', 'Mosaic'))
-    return markdown(['Method', 'LPIPS (%) ↓', 'DISTS (%) ↓', 'PSNR (dB) ↑', 'tOF (%) ↓', *artifacts], lines)
+def mixing_table(tables: Mapping[str, Sequence[Row]]) -> str:
+    """Format how each run differs from its starting model, with a 95% interval if it has several seeds."""
+    lines, artifacts = [], ('grid', 'mosaic', 'chroma_noise')
+    for file, rows in tables.items():
+        for (name,), of_set in grouped(rows, 'set').items():
+            heading = f'{_GENERATORS[Path(file).stem.partition("_")[0]]}, {name.replace(VALIDATION, "DAVIS")}'
+            start = grouped(of_set, 'method')[START,]
+            for (method,), clips in grouped(of_set, 'method').items():
+                seeds, cells = grouped(clips, 'seed').values(), []
+                for key in _MAIN_SCORES:
+                    means, before = [_mean(each, key) for each in seeds], _mean(start, key)
+                    changes = [each - before if key == 'psnr' else 100 * (each / before - 1) for each in means]
+                    cells.append('' if method == START else format_mean(changes, 2 if key == 'psnr' else 0))
+                cells += [format_mean([_mean(each, key) for each in seeds], COLUMNS[key][1]) for key in artifacts]
+                lines.append([heading if method == START else '', _MIXING[method], *cells])
+    changes = 'LPIPS (%) ↓', 'DISTS (%) ↓', 'PSNR (dB) ↑', 'tOF (%) ↓'
+    return markdown(['Set', 'Run', *changes, *(COLUMNS[key][0] for key in artifacts)], lines).replace('± ', '±')
 
 
 def mean_table(rows: Sequence[Row], name: str, labels: Mapping[str, str], keys: Sequence[str]) -> str:

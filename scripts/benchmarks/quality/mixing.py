@@ -5,7 +5,6 @@ instead of the test sets. Run it again to resume, or to count new answers of rat
 """
 
 import argparse
-import json
 import sys
 from collections.abc import Sequence
 from dataclasses import replace
@@ -104,29 +103,29 @@ def _prepare_training_data(generator: str, host: str) -> None:
 
 
 def train(name: str, seed: int, args: argparse.Namespace) -> Path:
-    """Finish a run, unless that is done. Return its EMA weights, or T if the run trains only T."""
+    """Finish a run, unless that is done. Return its EMA weights, or T if the run has a network_t."""
     generator, run = PLAN['generators'][args.generator], PLAN['runs'][name]
-    folder, loss = Path('experiments', f'mixing_{args.generator}_{name}_{seed}'), {}
+    folder = Path('experiments', f'mixing_{args.generator}_{name}_{seed}')
     t_file = resolve_weights(LOSS_NETWORK)
     if source := run.get('t'):
-        t_file = loss['path'] = train(source, 0, args) if source in PLAN['runs'] else getattr(args, source)
+        t_file = train(source, 0, args) if source in PLAN['runs'] else getattr(args, source)
         if t_file is None:
             raise InvalidValueError(f'The run {name} requires --{source.replace("_", "-")}. See --help.')
     opt = yaml.safe_load(Path('options/published', run.get('file', generator['file'])).read_bytes())
-    for key, value in run.get('train', {}).items():
-        opt['train'][key] = value[args.generator] if isinstance(value, dict) and args.generator in value else value
+    opt['train'] |= run.get('train', {})
     opt |= {'name': folder.name, 'manual_seed': seed}
     check_origin(folder, [opt, hash_file(t_file)])
     if not (folder / 'models/net_g_latest.pth').exists():
         _prepare_training_data(args.generator, args.mirror)
-        if (opt['train'].get('perceptual_opt') or {}).get('type') == 'LPIPSLoss':
-            loss['weights'] = args.lpips_weights
-        if loss:
-            opt['train']['perceptual_opt'] = opt['train']['perceptual_opt'] | json.loads(json.dumps(loss, default=str))
+        if source:
+            opt['train']['perceptual_opt'] = opt['train']['perceptual_opt'] | {'path': str(t_file)}
+        if name == 'lpips' and args.lpips_weights:
+            lpips = opt['train']['perceptual_opt']['losses'][0] | {'weights': str(args.lpips_weights)}
+            opt['train']['perceptual_opt'] = {'type': 'CombinedLoss', 'losses': [lpips]}
         opt['num_gpu'] = int(args.device == 'cuda')
         write_outputs({(file := folder.with_suffix('.yml')): yaml.safe_dump(opt, sort_keys=False).encode()})
         run_module('basicsr.train', '-opt', file, '--auto_resume')
-    if 'network_t' in opt and opt['train']['init_t_iters'] >= opt['train']['total_iter']:
+    if 'network_t' in opt:
         return folder / 'models/net_t_latest.pth'
     weights = read_weights(folder / 'models/net_g_latest.pth', 'params_ema')
     content = save(weights) if args.generator == 'basicvsr' else pack(name, weights, pretraining_of(generator['start']))
@@ -165,8 +164,8 @@ def main(args: argparse.Namespace) -> None:
     if args.rate:
         _rate(comparison, start, args, comparison.out)
         return
-    seeds = {name: [0] if args.validate else PLAN['runs'].get(name, {}).get('seeds', [0]) for name in args.runs}
-    models = [_model(name, seed, args) for name in args.runs for seed in seeds[name]]
+    seeds = {} if args.validate else generator.get('seeds', {})
+    models = [_model(name, seed, args) for name in args.runs for seed in seeds.get(name, [0])]
     rows = comparison.score([start, *models])
     write_outputs({comparison.out / f'scores_{"_".join(comparison.sets)}.csv': csv_bytes(rows)}, sync=False)
     comparison.write_sheets([start, *(each for each in models if not each.seed)])
@@ -181,5 +180,5 @@ if __name__ == '__main__':
     parser.add_argument('--sets', nargs='+', choices=SETS, help='score only these test sets')
     parser.add_argument('--rate', action='store_true', help='write blind pairs of the first run against the others')
     parser.add_argument('--old-t', type=existing_file, metavar='FILE', help='the bundled T of version 0.11')
-    parser.add_argument('--start-t', type=existing_file, metavar='FILE', help='the T that train_t.py starts from')
+    parser.add_argument('--start-t', type=existing_file, metavar='FILE', help='the input of pack_t.py')
     sys.exit(exit_code_of(lambda: main(parse_flags(parser))))

@@ -3,20 +3,37 @@ generators:  # the option file in options/published, its starting weights, and t
   basicvsr:
     file: train_BasicVSR_mixed_losses.yml
     start: basicvsr-reds
-    validation: [bare, recommended]
-    test: [bare, recommended]
+    validation: [defaults, huber_3, l1, long, learning, unscaled_t]
+    test: [defaults, learning, untrained_t, old_t, lpips]
+    seeds: {defaults: [0, 1, 2]}
   edvr:
     file: train_EDVR_S_mixed_losses.yml
     start: edvr-s-pixel
-    validation: [bare, recommended]
-    test: [bare, recommended]
+    validation: [defaults]
+    test: [defaults]
   ovd:
     file: train_OVD_S_mixed_losses.yml
     start: ovd-s-pixel
-    validation: [recommended, deblurring_t]
-    test: [recommended, deblurring_t]
+    validation: [defaults, deblurring_t]
+    test: [defaults, deblurring_t]
 
-# train replaces keys of the file's train section, with one value or one per generator. t is the run or the flag that
-# provides T.
+# train replaces keys of the file's train section. t is the run or the flag that provides T.
 runs:
-  recommended: {seeds: [0, 1, 2]}
+  defaults: {}
+  long: {train: {total_iter: 2400}}
+  huber_3: {train: {pixel_opt: {type: HuberLoss, loss_weight: 3.0}}}
+  l1:
+    train:
+      pixel_opt: &l1 {type: CombinedLoss, losses: [{type: L1Loss}]}  # the sum passes on only the center frame
+      perceptual_opt: {type: DiscriminativeSpaceLoss, loss_weight: 100.0}
+  learning: {train: {perceptual_opt: {type: DiscriminativeSpaceLoss, train_t: true}}}
+  untrained_t:  # with a rate of 0, T stays untrained, and uses batch statistics
+    train: {perceptual_opt: {type: DiscriminativeSpaceLoss, train_t: true, lr: 0.0, network_t: {type: LossNetT}}}
+  old_t: {t: old_t}
+  unscaled_t: {t: start_t}
+  lpips:  # the benchmark's tuned weight
+    train:
+      pixel_opt: *l1
+      perceptual_opt: {type: CombinedLoss, losses: [{type: LPIPSLoss, net: alex, loss_weight: 0.3, random_shift: 16}]}
+  train_deblurring_t: {file: train_OVD_S_loss_network.yml}
+  deblurring_t: {t: train_deblurring_t}
