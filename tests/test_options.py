@@ -191,4 +191,5 @@ def test_files_with_a_loss_network_use_separate_statistics_and_less_color(path):
     opt = yaml.safe_load(path.read_bytes())
     section = opt['train'].get('discriminative_opt') or opt['train'].get('adversarial_opt') or {}
     found = section.get('bn_statistics'), opt.get('network_t', {}).get('color_init_scale')
-    assert found == (('per_sequence', 0.2) if 'network_t' in opt and not section.get('edge_frames') else (None, None))
+    of_t = (None, 1) if section.get('edge_frames') else ('per_sequence', 0.2)
+    assert found == (of_t if 'network_t' in opt else (None, None))

@@ -58,7 +58,6 @@ def host_models() -> tuple[dict[str, type[Any]], dict[str, str]]:
         if reason is None:
             hosts[name] = model
         else:
-            name = name.removesuffix('_basicsr')  # BasicSR also finds a model without this suffix
             unsupported[name] = f'{name} is not supported with a loss network, because it {reason}. {as_loss(name)}'
     return hosts, unsupported
 
@@ -71,8 +70,9 @@ def find_host_model(opt: Mapping[str, Any]) -> type[Any]:
     """
     name = opt.get('host_model')
     hosts, unsupported = host_models()
-    if name not in hosts and name in unsupported:
-        raise InvalidValueError(f'host_model: {unsupported[name]}')
+    # BasicSR also finds a model without this suffix.
+    if name not in hosts and (reason := unsupported.get(str(name)) or unsupported.get(f'{name}_basicsr')):
+        raise InvalidValueError(f'host_model: {reason}')
     if name not in hosts:
         raise InvalidValueError(
             f'host_model must be one of {", ".join(hosts)}, got {name!r}.{nearest(name, hosts)} To use your own '

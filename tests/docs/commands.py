@@ -19,7 +19,7 @@ from tests.helpers import REPOSITORY
 from tests.warm_python import run_python
 
 # Third-party programs in the docs, which are never run.
-_OTHERS = ('pip', 'source', 'tensorboard', 'curl', 'playwright', 'vspipe', 'mkdocs', 'cd')
+_OTHERS = ('pip', 'source', 'tensorboard', 'curl', 'playwright', 'vspipe', 'mkdocs', 'cd', 'git')
 _RUNS = {'dlvr_plugin.train': train_command, 'dlvr_plugin.test': test_command}
 WITH_PLUGIN = "import dlvr_plugin, runpy, sys; runpy.run_module(sys.argv.pop(1), None, '__main__', True)"
 _BASICSR_SCRIPTS = ('basicsr.train', 'basicsr.test')

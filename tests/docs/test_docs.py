@@ -224,7 +224,8 @@ def test_snippet_turns_a_pixel_file_into_one_with_the_measured_settings(page):
         read_options(REPOSITORY / 'options/published/train_EDVR_S_mixed_losses.yml')['train'],
     )
     assert (train['tsa_iter'], train['optim_g']['lr']) == (None, measured['optim_g']['lr'])
-    for key in ('total_iter', 'ema_decay', 'pixel_opt', 'perceptual_opt'):
+    assert train['pixel_opt'] == {**measured['pixel_opt'], 'loss_weight': 1, 'reduction': 'mean'}
+    for key in ('total_iter', 'ema_decay', 'perceptual_opt'):
         assert train[key] == measured[key]
 
 

@@ -1,7 +1,7 @@
 """``DiscriminativeSpaceLoss`` with ``train_t``, in plain PyTorch."""
 
 import copy
-import io
+import pickle
 
 import pytest
 import torch
@@ -89,12 +89,10 @@ def test_frames_windows_and_clips_train_both_networks(statistics, output, gt, ch
 
 
 def test_state_dict_and_pickle_resume_exactly():
-    criterion, loaded, file = tiny(), tiny(), io.BytesIO()
+    criterion, loaded = tiny(), tiny()
     gradient_of(criterion, *batch(0))
     loaded.load_state_dict(criterion.state_dict())
-    torch.save(criterion, file)
-    file.seek(0)
-    others = loaded, copy.deepcopy(criterion), torch.load(file, weights_only=False)
+    others = loaded, copy.deepcopy(criterion), pickle.loads(pickle.dumps(criterion))
     expected = gradient_of(criterion, *batch(1))
     for each in others:
         assert_identical(gradient_of(each, *batch(1)), expected)

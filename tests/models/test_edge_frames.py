@@ -129,7 +129,7 @@ def test_edge_frames_option_enables_gradients_for_boundary_frames(fake, edge_fra
     opt['train']['discriminative_opt']['edge_frames'] = edge_frames
     model = build_model(opt)
     passes = []
-    model.net_t.extractor[0].register_forward_pre_hook(lambda block, clips: passes.append([c.shape[1] for c in clips]))
+    model.net_t.extractor[0].register_forward_pre_hook(lambda block, clips: passes.append([c.shape[2] for c in clips]))
     model.feed_data(sample(num_frame=6))
     output = model.net_g(model.lq)
     loss, _ = model.cri_perceptual(output, model.gt)

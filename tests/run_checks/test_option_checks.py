@@ -105,6 +105,7 @@ NO_HOSTS = {
     'HiFaceGANModel': 'training mode',
     'RealESRGANModel_basicsr': 'low-quality',
     'RealESRNetModel_basicsr': 'low-quality',
+    'StyleGAN2Model': 'subclass',
 }
 
 
@@ -115,7 +116,7 @@ def test_unsupported_host_models_are_rejected_with_a_reason(name):
     (line,) = lines(opt)
     assert line.startswith('host_model: expected one of EDVRModel, ESRGANModel, FRVSRModel, SRGANModel, SRModel, ')
     assert re.search(f"got '{name}'.*{NO_HOSTS[name]}", line)
-    with pytest.raises(InvalidValueError, match=f'host_model must be one of EDVRModel, .* {name} .*{NO_HOSTS[name]}'):
+    with pytest.raises(InvalidValueError, match=f'host_model: {name} .*{NO_HOSTS[name]}.*train_t: true'):
         find_host_model(opt)
 
 

@@ -122,7 +122,7 @@ def test_resuming_with_different_memory_format_preserves_optimizer_state(opt, fi
 
 
 def test_perceptual_loss_in_pixel_opt_raises_helpful_error(opt, host_log):
-    opt['train']['pixel_opt'] = {'type': 'DiscriminativeSpaceLoss'}
+    opt['train']['pixel_opt'] = {'type': 'LPIPSLoss', 'net': 'alex', 'random_weights': True}
     assert train(opt) == 1
     assert 'perceptual_opt' in host_log[-1]
 

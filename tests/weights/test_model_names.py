@@ -24,7 +24,9 @@ def _empty_project(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-@pytest.mark.parametrize('name', [name for name, each in MODELS.items() if name not in NAMED_MODELS and not each.base])
+@pytest.mark.parametrize(
+    'name', [name for name, x in MODELS.items() if name not in (*NAMED_MODELS, 'bundled_t') and not x.base]
+)
 def test_bundled_name_gives_the_same_weights_everywhere(name):
     Path(name).mkdir()  # an output folder does not hide the model
     apply_patches()

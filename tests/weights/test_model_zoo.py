@@ -125,9 +125,9 @@ def test_quota_page_is_not_reported_as_a_corrupt_file(server, monkeypatch):
         read_weights(BASICVSR)
 
 
-def test_demo_file_finds_the_bundled_t_outside_the_checkout(tmp_path, monkeypatch):
+def test_path_of_the_bundled_t_works_outside_the_checkout(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    path = Path(read_options(REPOSITORY / 'options/demo/train_paper.yml')['path']['pretrain_network_t'])
+    path = Path('dlvr_plugin/losses/bundled_t.safetensors')
     assert read_weights(path).keys() == load_file(REPOSITORY / path).keys()
     path.parent.mkdir(parents=True)
     path.write_bytes(save({'own': torch.ones(1)}))

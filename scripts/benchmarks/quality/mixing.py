@@ -108,7 +108,7 @@ def train(name: str, seed: int, args: argparse.Namespace) -> Path:
     folder = Path('experiments', f'mixing_{args.generator}_{name}_{seed}')
     t_file = resolve_weights(LOSS_NETWORK)
     if source := run.get('t'):
-        t_file = train(source, 0, args) if source in PLAN['runs'] else getattr(args, source)
+        t_file = getattr(args, source) if hasattr(args, source) else train(source, 0, args)
         if t_file is None:
             raise InvalidValueError(f'The run {name} requires --{source.replace("_", "-")}. See --help.')
     opt = yaml.safe_load(Path('options/published', run.get('file', generator['file'])).read_bytes())
