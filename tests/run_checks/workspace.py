@@ -124,6 +124,7 @@ def included_file(kind, root, changes=()):
     if 'train' in opt:
         opt['datasets']['train'].update(gt_size=48, batch_size_per_gpu=1, num_worker_per_gpu=0, dataset_enlarge_ratio=1)
         opt['train']['total_iter'], opt['logger']['use_tb_logger'] = 2, False
+        opt['train'].pop('ema_decay', None)  # it cannot follow so short a run
     if kind == 'paper':
         opt['train']['init_t_iters'], opt['network_t'] = 1, dict(SMALL_T)
     if kind == 'stock':
