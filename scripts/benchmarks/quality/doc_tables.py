@@ -43,7 +43,6 @@ _HEADLINE = {
 _MIXING = {
     START: START,
     'defaults': 'Defaults: bundled T, frozen',
-    'huber_3': 'Huber weight 3',
     'l1': 'L1, and weight 100',
     'long': '2,400 iterations',
     'learning': 'Bundled T, learning',
@@ -82,6 +81,8 @@ def doc_table(files: str, view: str | None) -> str:
         return mean_table(rows, 'REDS', {row['method']: row['method'] for row in rows}, (*_MAIN_SCORES, 'grid'))
     if view == 'mixing':
         return mixing_table(tables)
+    if view == 'mixing_ratings':
+        return rating_table(rows).replace('defaults against', 'basicvsr-mixed against').replace(START, 'basicvsr-reds')
     if files.endswith('ratings.csv'):
         comparisons = grouped(map(_against_baseline, rows), 'method', 'rival').values()
         return rating_table([row for each in comparisons if len(grouped(each, 'rater')) >= RATERS for row in each])

@@ -3,7 +3,7 @@ generators:  # the option file in options/published, its starting weights, and t
   basicvsr:
     file: train_BasicVSR_mixed_losses.yml
     start: basicvsr-reds
-    validation: [defaults, huber_3, l1, long, learning, unscaled_t]
+    validation: [defaults, l1, long, learning, unscaled_t]
     test: [defaults, learning, untrained_t, old_t, lpips]
     seeds: {defaults: [0, 1, 2]}
   edvr:
@@ -21,7 +21,6 @@ generators:  # the option file in options/published, its starting weights, and t
 runs:
   defaults: {}
   long: {train: {total_iter: 2400}}
-  huber_3: {train: {pixel_opt: {type: HuberLoss, loss_weight: 3.0}}}
   l1:
     train:
       pixel_opt: &l1 {type: CombinedLoss, losses: [{type: L1Loss}]}  # the sum passes on only the center frame
