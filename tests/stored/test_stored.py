@@ -29,7 +29,7 @@ from tests.stored.make import PLACE, answer_all
 
 HERE = Path(__file__).parent
 CLIP = [f'{index:08d}.png' for index in range(4)]
-RELEASES = ('0.1.0', '0.2.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0', '0.10.0')
+RELEASES = tuple(f'0.{number}.0' for number in range(1, 12))
 
 
 @pytest.fixture(params=RELEASES)
