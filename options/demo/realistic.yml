@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../schema.json
-# A variant of 2_finetune_paper.yml that uses realistic degradations to simulate compressed phone video.
+# Fine-tune the tiny EDVR with the paper's method, on realistic degradations that simulate compressed phone video.
 # First prepare the data of the tiny EDVR (options/README.md), and run 1_pretrain.yml.
 name: demo_realistic
 model_type: DiscriminativeSpaceModel

@@ -23,7 +23,7 @@ network_g:
   type: DMPHN
 
 path:
-  pretrain_network_g: experiments/train_DMPHN_LearnedLoss/models/net_g_latest.pth
+  pretrain_network_g: experiments/my_DMPHN/models/net_g_latest.pth
   param_key_g: params_ema
   strict_load_g: true
 

@@ -1,6 +1,5 @@
 # yaml-language-server: $schema=../schema.json
-# Run IMDN (x4) on the validation photographs. scripts/benchmarks/quality/compare_crops.py evaluates the checkpoints in
-# more detail.
+# Run IMDN (x4) on the validation photographs.
 name: test_IMDN_photos
 imports: [options/published/imdn.py]
 model_type: DiscriminativeSpaceModel
@@ -21,7 +20,7 @@ network_g:
   type: IMDN
 
 path:
-  pretrain_network_g: experiments/train_IMDN_photos/models/net_g_latest.pth
+  pretrain_network_g: experiments/train_IMDN_DiscriminativeSpace/models/net_g_latest.pth
   param_key_g: params_ema
 
 val:

@@ -1,6 +1,5 @@
 # yaml-language-server: $schema=../schema.json
-# Run PCARN-M (x4) on the validation photographs. scripts/benchmarks/quality/compare_crops.py compares the checkpoints
-# in detail.
+# Run PCARN-M (x4) on the validation photographs.
 name: test_PCARN_clean
 imports: [options/published/pcarn.py]
 model_type: DiscriminativeSpaceModel

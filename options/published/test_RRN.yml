@@ -1,5 +1,4 @@
 # yaml-language-server: $schema=../schema.json
-# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Test the small RRN (x4) on Vid4 or any folder of clips.
 # The low-quality frames are generated from the ground truth.
 name: test_RRN
@@ -22,7 +21,7 @@ network_g:
   value_range: 255
 
 path:
-  pretrain_network_g: experiments/train_RRN_DiscriminativeSpace/models/net_g_latest.pth
+  pretrain_network_g: experiments/my_RRN/models/net_g_latest.pth
   param_key_g: params_ema
   strict_load_g: true
 

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../schema.json
-# Fine-tune PCARN-M (x4) on clean photographs with an L1 loss. options/sweep/clean_PCARN.yml adds other losses.
+# Fine-tune PCARN-M (x4) on clean photographs with an L1 loss. The benchmark adds other losses.
 name: train_PCARN_clean
 imports: [options/published/pcarn.py]
 model_type: SRModel

@@ -5,7 +5,6 @@ All images are uint8 RGB arrays of shape (h, w, 3).
 
 import string
 from collections.abc import Sequence
-from functools import partial
 from pathlib import Path
 
 import cv2
@@ -42,24 +41,6 @@ def cut_photograph(photos: Sequence[np.ndarray], random: np.random.Generator, si
     photo = cv2.copyMakeBorder(photo, rows, rows, columns, columns, cv2.BORDER_REFLECT_101)
     top, left = (random.integers(length - side + 1) for length in photo.shape[:2])
     return photo[top : top + side, left : left + side]
-
-
-def draw_near(photos: Sequence[np.ndarray], random: np.random.Generator) -> np.ndarray:
-    """Return a close-up photograph or collage whose objects remain recognizable after downscaling."""
-    return (cut_photograph if random.random() < 0.5 else draw_collage)(photos, random)
-
-
-def draw_far(photos: Sequence[np.ndarray], random: np.random.Generator) -> np.ndarray:
-    """Return a hazy 2x2 grid of half-size images that simulates a distant scene.
-
-    Its fine, low-contrast detail turns into blotches when compressed.
-    """
-    draw = cut_photograph if random.random() < 0.35 else partial(draw_collage, num_shapes=(300, 1200))
-    whole = Image.fromarray(np.vstack([np.hstack([draw(photos, random) for _ in 'ab']) for _ in 'ab']))
-    image = np.asarray(whole.resize((SIDE, SIDE), Image.Resampling.LANCZOS))
-    contrast = random.uniform(0.3, 0.9)
-    haze = random.uniform(30, 200) + random.normal(0, 15, 3)
-    return (contrast * image + (1 - contrast) * haze).round().clip(0, 255).astype(np.uint8)
 
 
 def draw_plain(_photos: Sequence[np.ndarray], random: np.random.Generator) -> np.ndarray:

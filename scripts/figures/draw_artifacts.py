@@ -41,7 +41,9 @@ def labelled_row(panels: dict[str, np.ndarray]) -> np.ndarray:
 
 def main() -> None:
     """Write the picture to docs/images."""
-    argparse.ArgumentParser(description=__doc__).parse_args()
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument('fringes', help='git show abe09a23:dlvr_plugin/inference/bundled/phone.safetensors writes it')
+    args = parser.parse_args()
     apply_patches()
     clip = read_truth()
     middle = len(clip) // 2
@@ -58,7 +60,7 @@ def main() -> None:
     second_row = {'Mosaic': panel('edvr-s-learned', FOLIAGE), **preserved_grids()}
     third_row = {
         'Ground truth': magnified(text),
-        'Colored fringes': panel('phone', TEXT),
+        'Colored fringes': panel(args.fringes, TEXT),
         'Grain, simulated': magnified(text + np.random.default_rng(0).normal(0, GRAIN, (*text.shape[:2], 1))),
         'Color cast, simulated': magnified(text + CAST),
     }

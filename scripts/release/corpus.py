@@ -43,7 +43,7 @@ _MODEL_OPTIONS = {
 }
 _LAYERS = {'ReplacesLayers': ['batch', 'batch']}
 _NOT_RESUMABLE = ('Converts',)  # it renames its layers after loading them
-_BUNDLED = ('footage', 'phone', 'edvr-s-pixel', 'ovd-s-pixel')
+_BUNDLED = ('footage', 'edvr-s-pixel', 'ovd-s-pixel')
 _FIXED_SIZES = {'--tile 0': (272, 272), '--tile 256 --tile-overlap 16': (256, 256)}
 
 

@@ -19,14 +19,6 @@ def color_drift(image: np.ndarray, truth: np.ndarray) -> float:
     return float(np.abs(image.mean((0, 1)) - truth.mean((0, 1))).max())
 
 
-def flat_noise(image: np.ndarray, truth: np.ndarray) -> float:
-    """Return the RMS fine detail of a BGR uint8 image in the flattest 15% of the ground truth, in code values."""
-    image, truth = _gray(image), _gray(truth)
-    activity = cv2.blur((truth - cv2.GaussianBlur(truth, (0, 0), 3.0)) ** 2, (9, 9))
-    detail = image - cv2.GaussianBlur(image, (0, 0), 1.0)
-    return float(np.sqrt(np.mean(detail[activity <= np.quantile(activity, 0.15)] ** 2)))
-
-
 def overshoot(image: np.ndarray, reference: np.ndarray) -> float:
     """Return the gain of an image over a pixel-loss result, in the band with periods of 2.7 to 4 pixels.
 

@@ -53,6 +53,7 @@ _MIXING = {
     'deblurring_t': 'T trained for deblurring',
 }
 _GENERATORS = {'basicvsr': 'BasicVSR', 'edvr': 'Small EDVR', 'ovd': 'Small OVD'}
+_CHECKPOINT_SCORES = (*_MAIN_SCORES, 'grid', 'mosaic', 'chroma_noise', 'color_drift')
 _INITIAL_PHASE = 20_000  # iterations of the full runs that leave the generator unchanged
 
 
@@ -66,29 +67,33 @@ def doc_table(files: str, view: str | None) -> str:
     """Format CSV files, separated by commas, in full or in the view that a page names."""
     tables = {each: [*map(_renamed, read_csv(RESULTS / each))] for each in files.split(',')}
     rows = [row for each in tables.values() for row in each]
-    if view == 'study':
-        return study_table(Path(files).stem, rows)
-    if view == 'absolute':
-        return absolute_table(rows)
-    if view == 'headline':
-        return mean_table(rows, 'Vid4', _HEADLINE, _MAIN_SCORES)
-    if view == 'full_runs':
-        return full_run_table(list(tables.values()))
-    if view == 'checkpoints':
-        labels = _checkpoint_labels(rows)
-        return mean_table(rows, VALIDATION, labels, (*_MAIN_SCORES, 'grid', 'mosaic', 'chroma_noise', 'color_drift'))
-    if view == 'deblurring':
-        return mean_table(rows, 'REDS', {row['method']: row['method'] for row in rows}, (*_MAIN_SCORES, 'grid'))
-    if view == 'mixing':
-        return mixing_table(tables)
-    if view == 'mixing_ratings':
-        return rating_table(rows).replace('defaults against', 'basicvsr-mixed against').replace(START, 'basicvsr-reds')
+    views = {
+        'study': lambda: study_table(Path(files).stem, rows),
+        'absolute': lambda: absolute_table(rows),
+        'headline': lambda: mean_table(rows, 'Vid4', _HEADLINE, _MAIN_SCORES),
+        'full_runs': lambda: full_run_table(list(tables.values())),
+        'checkpoints': lambda: mean_table(rows, VALIDATION, _checkpoint_labels(rows), _CHECKPOINT_SCORES),
+        'deblurring': lambda: mean_table(
+            rows, 'REDS', {x['method']: x['method'] for x in rows}, (*_MAIN_SCORES, 'grid')
+        ),
+        'mixing': lambda: mixing_table(tables),
+        'mixing_ratings': lambda: rating_table([_mixed(row, file) for file, each in tables.items() for row in each]),
+    }
+    if view in views:
+        return views[view]()
     if files.endswith('ratings.csv'):
         comparisons = grouped(map(_against_baseline, rows), 'method', 'rival').values()
         return rating_table([row for each in comparisons if len(grouped(each, 'rater')) >= RATERS for row in each])
     if view == 'tasks':
         rows = [row for file, each in tables.items() for row in _first_set(Path(file).parent.name, each)]
     return score_table([row for each in grouped(rows, 'set').values() for row in each]).replace('± ', '±')
+
+
+def _mixed(answer: Row, file: str) -> Row:
+    """Return a rating of a mixing run with the docs' names of both models."""
+    prefix, start = ('basicvsr', 'basicvsr-reds') if 'basicvsr' in file else ('edvr-s', 'edvr-s-pixel')
+    names = {'defaults': f'{prefix}-mixed', START: start}
+    return {key: names.get(value, value) for key, value in answer.items()}
 
 
 def _checkpoint_labels(rows: Sequence[Row]) -> dict[str, str]:

@@ -1,6 +1,5 @@
 """Downloads and verifies the images and the published weights of a task."""
 
-import argparse
 import subprocess
 import sys
 import tempfile
@@ -9,18 +8,16 @@ from pathlib import Path
 from typing import Any
 
 import yaml
-from clean_photos import HOST, MANIFEST, build, download, photos_of
+from clean_photos import MANIFEST, build, download, photos_of
 from generators import merge
 from tasks import PHOTOS, SOURCES, TASKS, Task
 
-from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.tools.engine.bundled_models import find_model
 from dlvr_plugin.weights.model_zoo import BASICVSR, install_model
 
 OTHER_SOURCES = MANIFEST.with_name('sources.yml')
-SHIPPABLE = ('aerial_', 'budgie_', 'clic_', 'gb82_')  # the sources whose licenses allow shipping trained weights
 
 
 def fetch_images(task: Task, host: str) -> None:
@@ -57,18 +54,3 @@ def fetch_weights(path: Path, host: str) -> None:
             write_atomic(path, Path(folder, path.name).read_bytes())
     elif subprocess.call([sys.executable, 'scripts/fetch_published.py', name := path.stem.removesuffix('_x4')]):
         raise DataError(f'{path} is missing. Run python scripts/fetch_published.py {name} --file FILE.')
-
-
-def copy_shippable_photos() -> None:
-    """Copy the training photographs whose licenses allow shipping the trained weights."""
-    make_folder(folder := Path('datasets/shippable_photos'))
-    for photo in (PHOTOS / 'train').iterdir():
-        if photo.name.startswith(SHIPPABLE) and not (folder / photo.name).exists():
-            write_atomic(folder / photo.name, photo.read_bytes())
-
-
-if __name__ == '__main__':
-    steps = {'realesr': lambda: fetch_weights(TASKS['compressed'].gan, HOST), 'shippable_photos': copy_shippable_photos}
-    parser = argparse.ArgumentParser(description='Prepare the files that only studies.yml needs.')
-    parser.add_argument('names', nargs='+', choices=steps)
-    sys.exit(max(exit_code_of(steps[name]) for name in parser.parse_args().names))

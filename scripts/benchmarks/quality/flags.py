@@ -1,4 +1,4 @@
-"""The flags that run.py and studies.py share. They are checked before PyTorch is imported and training starts."""
+"""The flags that the scripts share. They are checked before PyTorch is imported and training starts."""
 
 import argparse
 import os

@@ -1,13 +1,11 @@
 """Contact sheets, curves and blind pairs. Images are BGR uint8 arrays (h, w, 3)."""
 
-import io
 import itertools
 import random
 from collections.abc import Mapping, Sequence
 
 import numpy as np
 import torch
-from matplotlib.figure import Figure
 
 from dlvr_plugin.clips.images import draw_label, line_up
 
@@ -75,27 +73,3 @@ def blind_pairs(methods: Mapping[str, Crops], reference: str, seed: int = 0) -> 
             pairs.append((line_up(halves), {'crop': name, 'left': left, 'right': right}))
     rng.shuffle(pairs)
     return pairs
-
-
-def draw_curves(curves: Mapping[str, Sequence[Mapping[int, Mapping[str, float]]]]) -> bytes:
-    """Plot DISTS and LPIPS over the training time of each run, and return a PNG file.
-
-    A single checkpoint is a horizontal line. If a run has no training time, the axis shows iterations.
-    """
-    points = [scores for runs in curves.values() for run in runs if set(run) != {0} for scores in run.values()]
-    is_timed = not any(np.isnan(scores['Minutes']) for scores in points)
-    figure, file = Figure(figsize=(10, 4), layout='constrained'), io.BytesIO()
-    for axes, metric in zip(figure.subplots(1, 2), ('DISTS', 'LPIPS'), strict=True):
-        for index, (method, runs) in enumerate(curves.items()):
-            for number, run in enumerate(runs):
-                values = [scores[metric] for scores in run.values()]
-                style = {'color': f'C{index}', 'label': None if number else method}
-                if set(run) == {0}:
-                    axes.axhline(values[0], linestyle='--', **style)
-                else:
-                    axes.plot([each['Minutes'] if is_timed else i for i, each in run.items()], values, 'o-', **style)
-        axes.set(xlabel='Training time (minutes)' if is_timed else 'Iteration', ylabel=metric)
-    for text in figure.axes[0].legend().get_texts():
-        text.set_parse_math(False)
-    figure.savefig(file, format='png')
-    return file.getvalue()

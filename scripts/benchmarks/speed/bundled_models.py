@@ -45,7 +45,7 @@ def main() -> None:
             write_compact(Path(folder), num_conv=32)
             net = load(f'{folder}/compact', args.threads)
         runs['realesr-general, ncnn'] = (upscale(net, image) for image in images)
-    for name in ('footage', 'footage_x2', 'phone'):
+    for name in ('footage', 'footage_x2'):
         for steady in (DEFAULT_STEADY_STRENGTH, 0.0) if is_steady_by_default(name) else (0.0,):
             engine = Engine(load_generator(find_model(name)), EngineOptions(steady=steady, runtime='auto'))
             runs[name + ', steady' * bool(steady)] = engine.restore(engine.restorer(SIZE), images, part)

@@ -1,5 +1,0 @@
-"""Run quality/clean_photos.py."""
-
-from _moved import run
-
-run(__name__, 'quality/clean_photos.py')

@@ -1,5 +1,0 @@
-"""Run speed/deformable_conv.py."""
-
-from _moved import run
-
-run(__name__, 'speed/deformable_conv.py')

@@ -1,5 +1,0 @@
-"""Run speed/degradations.py."""
-
-from _moved import run
-
-run(__name__, 'speed/degradations.py')

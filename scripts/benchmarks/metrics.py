@@ -1,5 +1,0 @@
-"""Run speed/metrics.py."""
-
-from _moved import run
-
-run(__name__, 'speed/metrics.py')

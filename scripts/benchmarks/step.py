@@ -1,5 +1,0 @@
-"""Run speed/step.py."""
-
-from _moved import run
-
-run(__name__, 'speed/step.py')

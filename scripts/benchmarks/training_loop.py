@@ -1,5 +1,0 @@
-"""Run speed/training_loop.py."""
-
-from _moved import run
-
-run(__name__, 'speed/training_loop.py')
