@@ -28,7 +28,7 @@ BasicSR's scripts do not import these:
 - ``cli``: the ``dlvr`` command.
 - ``tools``: its conveniences, such as restoring videos, sweeps and reports.
 
-``_compat`` keeps the import paths of earlier releases working.
+``stored`` opens the files of earlier releases.
 
 Importing this package loads neither PyTorch nor BasicSR. The classes are registered when BasicSR is imported, or at
 once if it already is.
@@ -38,19 +38,19 @@ import importlib
 import importlib.util
 from typing import TYPE_CHECKING, Any
 
-import dlvr_plugin._compat.moved  # noqa: F401  must come first, because it affects later imports
 from dlvr_plugin.basicsr_integration.registration import register, register_with_basicsr
 from dlvr_plugin.core.platforms import enable_mps_fallback
 from dlvr_plugin.core.program import let_threads_sleep
 from dlvr_plugin.core.telemetry import disable_telemetry
 from dlvr_plugin.core.version import __version__
+from dlvr_plugin.stored.pickles import find_moved_classes
 
 if TYPE_CHECKING:
     from dlvr_plugin.inference.loading import load_network
     from dlvr_plugin.method.learned_perceptual_loss import LearnedPerceptualLoss
     from dlvr_plugin.method.plain_loss import PlainLoss
 
-__all__ = ['LearnedPerceptualLoss', 'PlainLoss', '__version__', 'host', 'load_network', 'register']
+__all__ = ['LearnedPerceptualLoss', 'PlainLoss', '__version__', 'load_network', 'register']
 
 
 def __getattr__(name: str) -> Any:
@@ -64,6 +64,7 @@ def __getattr__(name: str) -> Any:
     raise AttributeError(f'module {__name__!r} has no attribute {name!r}', name=name)
 
 
+find_moved_classes()
 disable_telemetry()
 let_threads_sleep()
 enable_mps_fallback()

@@ -6,6 +6,7 @@ from pathlib import Path
 # Ordered from the lowest layer up. A package may import from itself and from earlier rows.
 LAYERS = [
     {'core'},
+    {'stored'},
     {'ops', 'weights', 'video'},
     {'method'},
     {'archs', 'losses', 'metrics', 'options', 'clips'},
@@ -15,7 +16,7 @@ LAYERS = [
     {'training'},
     {'basicsr_integration', 'pipelines'},
     {'tools'},
-    {'_compat', 'train', 'test'},
+    {'train', 'test'},
     {'cli'},
     {'__init__'},
 ]

@@ -47,7 +47,7 @@ def test_package_has_no_import_of_basicsr(package):
         ('losses/huber_loss.py', 'if True:\n    from dlvr_plugin.data import ClipDataset\n'),
         ('pipelines/training_loop.py', 'from dlvr_plugin.basicsr_integration import apply_patches\n'),
         ('basicsr_integration/patch.py', 'from dlvr_plugin.tools import report\n'),
-        ('tools/restoration/batch.py', 'from dlvr_plugin._compat import checks\n'),
+        ('tools/restoration/batch.py', 'from dlvr_plugin import train\n'),
         ('core/errors.py', 'from dlvr_plugin import train\n'),
     ],
 )

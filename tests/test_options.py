@@ -81,10 +81,10 @@ def test_evaluation_option_file_passes_dry_run(prepare, tmp_path, name):
     ('name', 'losses'),
     [
         ('demo/2_discriminative_space.yml', ('l_g_pix', 'l_g_content', 'l_g_relation', 'l_t_real', 't_acc_fake')),
-        ('demo/2_learned_loss.yml', ('l_pix', 'l_percep')),
+        ('demo/2_finetune_loss.yml', ('l_pix', 'l_percep')),
         ('train/small/train_EDSR_small_Adversarial.yml', ('l_g_pix', 'l_g_gan', 'l_g_percep', 'l_t_real')),
-        ('train/EDVR/train_EDVR_M_x4_SR_REDS_mixed_losses.yml', ('l_pix', 'l_percep')),
-        ('train/small/pretrain_FRVSR_small.yml', ('l_pix', 'l_warp')),
+        ('train/EDVR/train_EDVR_M_x4_SR_REDS4_mixed_losses.yml', ('l_pix', 'l_percep')),
+        ('train/TecoGAN/pretrain_FRVSR_x4_BD_REDS.yml', ('l_pix', 'l_warp')),
     ],
 )
 def test_training_option_file_runs_and_logs_its_losses(prepare, reds, tmp_path, name, losses, host_log):
@@ -178,7 +178,7 @@ def test_index_has_a_status_and_a_purpose_for_every_option_file():
     status = dict(rows)
     assert status.keys() == {path.relative_to(OPTIONS).as_posix() for path in OPTIONS.rglob('*.yml')}
     assert status['demo/train_paper.yml'] == '**Recommended**'
-    assert status['demo/OVD_3_test.yml'] == 'Unmaintained'
+    assert status['sweep/demo.yml'] == 'Experiment'
 
 
 def test_no_option_file_has_an_ineffective_option():

@@ -11,8 +11,7 @@ from typing import Any
 from dlvr_plugin.core.basicsr_api import hash_source, is_missing
 from dlvr_plugin.core.run_resources import RUN_RESOURCES
 from dlvr_plugin.core.stock_functions import STOCK_FUNCTIONS, stock_hash
-from dlvr_plugin.core.wrappers import Function as Function
-from dlvr_plugin.core.wrappers import wrap
+from dlvr_plugin.core.wrappers import Function, wrap
 
 _MARK = '_patch_of_dlvr_plugin'
 _is_logged: dict[str, bool] = {}  # by the name of each skipped function

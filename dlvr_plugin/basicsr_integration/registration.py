@@ -12,10 +12,11 @@ from importlib.machinery import ModuleSpec
 from pathlib import Path
 from typing import Any
 
-from dlvr_plugin.basicsr_integration.bug_fixes import apply_patches as apply_patches  # 0.5 defined these three here
-from dlvr_plugin.basicsr_integration.bug_fixes import bug_fixes as bug_fixes
-from dlvr_plugin.basicsr_integration.bug_fixes import fix_bugs as fix_bugs
-from dlvr_plugin.basicsr_integration.bug_fixes import fix_bugs_in_worker, install_data_patches, patches_by_default
+from dlvr_plugin.basicsr_integration.bug_fixes import (
+    fix_bugs_in_worker,
+    install_data_patches,
+    patches_by_default,
+)
 from dlvr_plugin.basicsr_integration.import_hook import BasicSRFinder
 from dlvr_plugin.basicsr_integration.patches import moved_names
 from dlvr_plugin.core.program import garbage_collection_paused, is_dlvr_command

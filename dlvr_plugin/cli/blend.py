@@ -36,15 +36,14 @@ def run(args: argparse.Namespace) -> None:
     """Interpolate between the two checkpoints and write the result."""
     from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
     from dlvr_plugin.core.filesystem.outputs import check_output
-    from dlvr_plugin.core.filesystem.stamps import stamp
+    from dlvr_plugin.core.filesystem.stamps import has_stamp, stamp
     from dlvr_plugin.tools.conversion.blend import blend
-    from dlvr_plugin.weights.checkpoint import is_own_weight_file
 
     if not 0 <= args.share <= 1:
         raise InvalidValueError(f'--share must be between 0 and 1, got {args.share}.')
     if args.out.suffix != '.pth':
         raise InvalidValueError(f'The output path must end in .pth, got {args.out}.')
-    check_output(args.out, is_own_weight_file, force=args.force, inputs=[args.first, args.second])
+    check_output(args.out, has_stamp, force=args.force, inputs=[args.first, args.second])
     content = blend(args.first, args.second, args.share)
     make_folder(args.out.parent)
     write_atomic(args.out, stamp(content, '.pth'))

@@ -43,9 +43,9 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.archs import spec_of
     from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
     from dlvr_plugin.core.filesystem.outputs import check_output
-    from dlvr_plugin.core.filesystem.stamps import stamp
+    from dlvr_plugin.core.filesystem.stamps import has_stamp, stamp
     from dlvr_plugin.tools.conversion.published_weights import convert
-    from dlvr_plugin.weights.checkpoint import checkpoint_bytes, is_own_weight_file
+    from dlvr_plugin.weights.checkpoint import checkpoint_bytes
     from dlvr_plugin.weights.description import DESCRIPTION, describe_network
     from dlvr_plugin.weights.mmagic_format import to_mmagic
     from dlvr_plugin.weights.onnx_files import reject_onnx
@@ -56,7 +56,7 @@ def run(args: argparse.Namespace) -> None:
             'converted checkpoint.'
         )
     reject_onnx(args.file)
-    check_output(args.target, is_own_weight_file, force=args.force, inputs=[args.file])
+    check_output(args.target, has_stamp, force=args.force, inputs=[args.file])
     network, weights = convert(args.original, args.file)
     spec = spec_of(network)
     options = {'name': args.original, 'scale': spec.scale if spec else 1, 'network_g': network}

@@ -1,7 +1,6 @@
 """``dlvr export --onnx``: export a network to an ONNX file, with a VapourSynth script next to it."""
 
 import argparse
-import hashlib
 import sys
 from importlib.resources import files
 from pathlib import Path
@@ -10,7 +9,6 @@ from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.filesystem.outputs import check_output
-from dlvr_plugin.tools.conversion.exported import is_exported_weights
 from dlvr_plugin.tools.engine.model_files import load_model
 from dlvr_plugin.tools.engine.onnx_export import (
     OnnxStep,
@@ -25,11 +23,6 @@ from dlvr_plugin.tools.engine.onnx_export import (
 from dlvr_plugin.weights.onnx_files import is_onnx
 
 _SCRIPT = files('dlvr_plugin.tools.engine') / 'templates' / 'restore.vpy'
-_OLDER_SCRIPTS = (  # SHA-256 hashes of earlier versions of the template
-    '05490aed79e584fec841f4065bbdc324c77c6c2128cebf796520c6cb88101e5b',
-    '35131ee1c2c27e15d310d8896ad15472aa928e0d9e0f38aa169946090d265c2b',
-    '882f8518de588717939d06c90a212fbab126a9d30d294c0c98f944bd7c94a015',
-)
 
 
 def run(args: argparse.Namespace) -> None:
@@ -71,8 +64,6 @@ def run(args: argparse.Namespace) -> None:
 
 def _is_export(path: Path) -> bool:
     """Return True if the file is an ONNX model created by ``dlvr export``, based on its metadata."""
-    if is_exported_weights(path):  # versions up to 0.6 wrote safetensors under this name
-        return True
     onnx, _ = import_onnx()
     from google.protobuf.message import DecodeError
 
@@ -84,5 +75,4 @@ def _is_export(path: Path) -> bool:
 
 
 def _is_unedited_script(path: Path) -> bool:
-    content = path.read_bytes()
-    return content == _SCRIPT.read_bytes() or hashlib.sha256(content).hexdigest() in _OLDER_SCRIPTS
+    return path.read_bytes() == _SCRIPT.read_bytes()

@@ -95,7 +95,7 @@ def _row(name: str) -> tuple[str, ...]:
     if isinstance(model := MODELS[name], NamedModel):
         return name, f'{model.scale}x', _megabytes(model.size), model.license, model.author, _status(model)
     size = bundled_file(name).stat().st_size
-    status = 'bundled' + ' default' * (name == DEFAULT_MODEL) + ', legacy' * model.is_legacy
+    status = 'bundled' + ' default' * (name == DEFAULT_MODEL)
     if model.base:
         size, status = size + NAMED_MODELS[model.base].size, _status(NAMED_MODELS[model.base])
     return name, f'{model.scale}x', _megabytes(size), 'Apache-2.0', 'dlvr_plugin', status

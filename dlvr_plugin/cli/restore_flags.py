@@ -15,7 +15,7 @@ from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import DEFAULT_STEADY_STRENGTH, KINDS, Kind
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.system import choose_device
-from dlvr_plugin.tools.engine.bundled_models import DEFAULT_MODEL, PREVIOUS_DEFAULT, is_steady_by_default
+from dlvr_plugin.tools.engine.bundled_models import DEFAULT_MODEL, is_steady_by_default
 from dlvr_plugin.tools.engine.engine import EngineOptions
 from dlvr_plugin.tools.engine.fading_windows import FADED_FRAMES, WINDOW_FRAMES
 from dlvr_plugin.tools.report.preview_page import write_preview_page
@@ -23,7 +23,7 @@ from dlvr_plugin.tools.restoration.batch import RestoreRequest
 from dlvr_plugin.tools.restoration.job import RestoreOptions, TargetSize, VideoRestoration
 from dlvr_plugin.tools.restoration.output import VideoOptions
 from dlvr_plugin.tools.restoration.scan import parse_position
-from dlvr_plugin.tools.video_writing.encoder import Quality
+from dlvr_plugin.tools.video_writing.encoder_settings import Quality
 from dlvr_plugin.weights.onnx_files import is_onnx
 
 _MIN_SIDE, _MAX_SIDE = 16, 16384
@@ -35,8 +35,9 @@ def read_request(args: argparse.Namespace) -> RestoreRequest:
     Raises:
         InvalidValueError: If a value is out of range or conflicting flags are passed.
     """
-    if 'model' not in args.given and (args.blend or args.opt):  # such commands depend on that model's architecture
-        args.model = PREVIOUS_DEFAULT
+    if 'model' not in args.given and (args.blend or args.opt):
+        flag = '--blend' if args.blend else '--opt'
+        raise InvalidValueError(f'{flag} refers to a model, but none is given. Pass its checkpoint with --model.')
     options, onnx_devices, share = read_options(args), read_onnx_flags(args), read_share(args.share)
     # ONNX Runtime exchanges frames through main memory, so PyTorch stays on the CPU.
     devices = ['cpu'] * max(len(onnx_devices), 1) if is_onnx(args.model) else read_devices(args.devices)
@@ -85,7 +86,6 @@ def read_options(args: argparse.Namespace) -> RestoreOptions:
         chunk_overlap=args.chunk_overlap,
         window=0 if has_chunks else WINDOW_FRAMES,
         fade=0 if has_chunks else FADED_FRAMES,
-        has_old_tiles=has_chunks and args.tile != 'auto',  # these flags determine the result, so it must not change
         strength=args.strength,
         runtime=args.engine,
     )

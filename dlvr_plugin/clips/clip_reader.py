@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Literal
 
 import numpy as np
 
-from dlvr_plugin.clips.clip_folders import common_suffix
-from dlvr_plugin.clips.clip_store import IMAGE_SUFFIXES, ClipStore, NoClipsError, read_records
+from dlvr_plugin.clips.clip_folders import IMAGE_SUFFIXES, common_suffix
+from dlvr_plugin.clips.clip_store import ClipStore, NoClipsError, read_records
 from dlvr_plugin.clips.folder_contents import find_videos
 from dlvr_plugin.clips.lmdb_records import RawRecord
 from dlvr_plugin.core.choices import VIDEO_SUFFIXES
@@ -159,8 +159,8 @@ class ClipReader:
     def hash_list(self) -> dict[str, str] | None:
         """Return the SHA-256 of an LMDB dataset's ``meta_info.txt``, or None if the clips are not in an LMDB.
 
-        This is needed to check evaluation results from older versions, which stored only this hash. It detects pixel
-        changes only in raw (uncompressed) datasets, whose ``meta_info.txt`` lists a checksum for each frame.
+        An evaluation may record only this hash. It detects pixel changes
+        only in raw (uncompressed) datasets, whose ``meta_info.txt`` lists a checksum for each frame.
         """
         if not self._store or not self._store.is_lmdb:
             return None
@@ -208,16 +208,6 @@ class ClipReader:
                 f'{self.where(clip, index)} has changed while it was being read. Make sure that no other '
                 'process is writing to it, then run the command again.'
             )
-
-
-def find_difference_to_rgb(image: np.ndarray) -> str | None:
-    """Return the reason why an image is not 8-bit RGB, or None if it is. Kept for backward compatibility."""
-    if image.dtype != np.uint8:
-        return f'has {8 * image.itemsize} bits per channel'
-    num_channels = 1 if image.ndim == 2 else image.shape[2]
-    if num_channels == 4:
-        return 'has an alpha channel'
-    return None if num_channels == 3 else f'has {num_channels} channel{"s" if num_channels > 1 else ""} (grayscale)'
 
 
 def _hash(content: bytes | RawRecord) -> str:

@@ -11,8 +11,8 @@ from weakref import WeakSet
 
 import numpy as np
 
-from dlvr_plugin.clips.clip_folders import IMAGE_SUFFIXES as IMAGE_SUFFIXES
 from dlvr_plugin.clips.clip_folders import (
+    IMAGE_SUFFIXES,
     FlatFolderError,
     common_suffix,
     find_clip_folders,
@@ -20,7 +20,6 @@ from dlvr_plugin.clips.clip_folders import (
     frame_order,
     log_once,
 )
-from dlvr_plugin.clips.clip_folders import by_number as by_number
 from dlvr_plugin.clips.folder_contents import describe_invalid_root, reject_videos
 from dlvr_plugin.clips.frame_numbers import find_gaps
 from dlvr_plugin.clips.images import Channels, DecodeFlag, decode_frame, decode_image, read_channels
@@ -341,15 +340,6 @@ def release_lmdbs() -> None:
 def _looks_like_lmdb(root: Path) -> bool:
     """Return True if a path contains an LMDB file or has the ``.lmdb`` extension."""
     return root.suffix == '.lmdb' or (root / 'data.mdb').exists()
-
-
-def find_png_loss(content: bytes | RawRecord) -> str | None:
-    """Return the reason why a PNG is not 8-bit RGB, based on its header, or None. Kept for backward compatibility."""
-    if isinstance(content, RawRecord) or content[:4] != b'\x89PNG':
-        return None
-    if content[24] == 16:  # in the header, the bit depth and the color type follow the size
-        return 'has 16 bits per channel'
-    return 'has an alpha channel' if content[25] in (4, 6) else None
 
 
 def read_records(root: str | Path) -> Iterator[Record]:

@@ -9,10 +9,15 @@ from itertools import pairwise
 from pathlib import Path
 from typing import NamedTuple
 
-from dlvr_plugin.clips.clip_folders import DESCRIPTION, IMAGE_SUFFIXES, by_number, list_frames, list_visible, log_once
-from dlvr_plugin.clips.clip_folders import PREVIEW_MARK as PREVIEW_MARK
-from dlvr_plugin.clips.clip_folders import PREVIEW_PAGE as PREVIEW_PAGE
-from dlvr_plugin.clips.clip_folders import is_preview as is_preview
+from dlvr_plugin.clips.clip_folders import (
+    DESCRIPTION,
+    IMAGE_SUFFIXES,
+    by_number,
+    is_preview,
+    list_frames,
+    list_visible,
+    log_once,
+)
 from dlvr_plugin.core.choices import VIDEO_SUFFIXES
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.files import free_name, what_is_wrong_with

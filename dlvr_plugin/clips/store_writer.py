@@ -232,11 +232,6 @@ class StoreWriter:
         return {key: value for key, value in read_json(path).items() if key not in _NOT_SETTINGS}
 
     @classmethod
-    def made_by(cls, target: Path, description: Mapping[str, Any]) -> bool:
-        """Return True if a finished dataset was created from the source and settings in ``description``."""
-        return not cls.changed_settings(target, description)
-
-    @classmethod
     def changed_settings(cls, folder: Path, description: Mapping[str, Any]) -> dict[str, tuple[Any, Any]]:
         """Return the recorded and the new value of each setting of a dataset that differs from ``description``."""
         previous = cls._read_description(folder) or {}
@@ -369,7 +364,7 @@ class StoreWriter:
         self._replace_target()
 
     def _clip_digests(self, records: Sequence[Record]) -> dict[str, str]:
-        """Return a digest of each clip's pixels. Frames that an earlier release wrote have no checksum."""
+        """Return a digest of each clip's pixels. A clip is omitted if one of its frames has no checksum."""
         clips: dict[str, list[str]] = {}
         for record in records:
             clips.setdefault(record.clip, []).append(self._pixels[record.key])
@@ -408,7 +403,7 @@ def check_replaceable(target: Path) -> None:
             'overwritten. Move or rename it, or choose a different output path.'
         )
     if target.suffix != '.lmdb' and _STAMPED not in read_json(target / DESCRIPTION):
-        return  # frames of versions up to 0.3 have no stamp, so the whole folder is kept under another name
+        return  # its frames have no stamp, so the whole folder is kept under another name
     if foreign := next(foreign_files(target, _files_of_dataset(target)), None):
         raise DataError(
             f'Cannot overwrite {target} because {foreign} was added or edited after the dataset was created. '
@@ -433,16 +428,8 @@ def _digest(path: Path) -> str:
     return hashlib.sha256(path.read_bytes()).hexdigest()
 
 
-def adopt_begun(target: Path) -> None:
-    """Migrate an unfinished dataset from version 0.1 by renaming its temporary folder and removing its lock file."""
-    partial, former = partial_path(target), target.with_name(f'.{target.stem}.partial{target.suffix}')
-    if (former / DESCRIPTION).is_file() and not partial.exists():
-        rename(former, partial)
-    remove_own(partial / '.lock')
-
-
 def has_ascii_names(root: Path) -> bool:
-    """Return True if a possibly incomplete dataset comes from an older version that required ASCII clip names."""
+    """Return True if a possibly incomplete dataset has only ASCII clip names, which its LQ copies must share."""
     path = root / DESCRIPTION
     return path.is_file() and _ANY_SCRIPT not in read_json(path)
 

@@ -42,6 +42,8 @@ KINDS: tuple[Kind, ...] = ('audio', 'subtitles', 'data', 'attachments', 'covers'
 FieldMode = Literal['double', 'telecine']
 """Field processing that changes the frame rate: one frame per field, or inverse telecine."""
 
+COLOR_INIT_SCALE = 0.2
+"""The default of that argument of ``LossNetT``."""
 DEFAULT_STEADY_STRENGTH = 0.8
 """The default strength of flicker removal."""
 

@@ -108,7 +108,7 @@ def _update_best(model: BaseModel, set_name: str, means: Mapping[str, float], cu
         model.best_metric_results = {}
     record = model.best_metric_results.setdefault(set_name, {})
     for name, mean in means.items():
-        # Version 0.2.0 recorded an infinite best value if a single frame matched the ground truth.
+        # BasicSR records an infinite best value if a single frame matched the ground truth.
         if name not in record or math.isinf(record[name]['val']):
             better = direction_of(model.opt['val']['metrics'][name])
             record[name] = {'better': better, 'val': -math.inf if better == 'higher' else math.inf, 'iter': -1}

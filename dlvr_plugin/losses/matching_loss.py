@@ -19,6 +19,7 @@ from dlvr_plugin.method.paper.huber import Weight
 from dlvr_plugin.method.paper.loss_network import LossNetwork, fake_windows, windows
 from dlvr_plugin.method.recipes.bundled_t import BUNDLED_T, is_bundled
 from dlvr_plugin.method.recipes.random_shift import check_shift, fitting_shift, shift_at_random
+from dlvr_plugin.stored.pickles import upgrade_matching_loss
 from dlvr_plugin.weights.model_zoo import resolve_weights
 
 Layers = Annotated[Sequence[Annotated[int, POSITIVE]], NOT_EMPTY]
@@ -35,10 +36,6 @@ class MatchingLoss(nn.Module):
         has_bundled_t: Whether that checkpoint is the bundled one.
     """
 
-    # Pickles of earlier releases lack these attributes.
-    loss_weight = 1.0
-    flips: bool | None = False
-    defaulted: Sequence[str] = ()
     frozen_digest: str | None = None
     has_bundled_t = False
 
@@ -53,6 +50,15 @@ class MatchingLoss(nn.Module):
         given = {'random_shift': random_shift, 'flips': flips, 'layers': matching.get('layers')}
         self.defaulted = [name for name, value in given.items() if value is None]
 
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        super().__setstate__(upgrade_matching_loss(state))
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        if name == 'net_t':  # a T that the caller assigns is frozen too, and belongs to no checkpoint
+            value.requires_grad_(False).eval()
+            self.frozen_digest, self.has_bundled_t = None, False
+        super().__setattr__(name, value)
+
     def _freeze(self, path: str | None, param_key: str | None, network_t: Mapping[str, Any] | None) -> None:
         if path is None and network_t:
             raise InvalidValueError(
@@ -60,7 +66,7 @@ class MatchingLoss(nn.Module):
                 'path, remove network_t, or use DiscriminativeSpaceLoss with train_t: true.'
             )
         path = str(BUNDLED_T if path is None else path)
-        self.net_t = build_loss_network(path, param_key, network_t).requires_grad_(False).eval()
+        self.net_t = build_loss_network(path, param_key, network_t)
         self.frozen_digest, self.has_bundled_t = hash_file(resolve_weights(path)), is_bundled(path)
 
     def _set_matching(self, matching: Mapping[str, Any]) -> None:
@@ -88,11 +94,11 @@ class MatchingLoss(nn.Module):
         return True
 
     def _load_from_state_dict(self, state_dict: Mapping[str, Any], prefix: str, *args: Any, **kwargs: Any) -> None:
-        """Accept a frozen T with another classifier, which no loss uses. The bundled T of 0.11 had a narrower one."""
+        """Accept a frozen T with another classifier, because no frozen loss uses the classifier."""
         for name, parameter in self.named_parameters():
             saved = state_dict.get(prefix + name)
-            if name.startswith('net_t.classifier.') and isinstance(saved, Tensor) and saved.shape != parameter.shape:
-                parameter.data = parameter.new_empty(saved.shape)
+            if name.startswith('net_t.classifier.') and isinstance(saved, Tensor) and saved.dim() == parameter.dim():
+                parameter.data = parameter.data if saved.shape == parameter.shape else parameter.new_empty(saved.shape)
         super()._load_from_state_dict(state_dict, prefix, *args, **kwargs)
 
     def _follow_network(self) -> None:

@@ -14,13 +14,12 @@ from dlvr_plugin.core.declarations import CHANNELS, NOT_EMPTY, NOT_NEGATIVE, POS
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.versions import autocast_disabled, uncompiled
 from dlvr_plugin.method._runtime.call_record import note_call
-from dlvr_plugin.method._runtime.earlier_releases import complete_pickled_state, report_changed_default
 from dlvr_plugin.method._runtime.input_monitor import InputMonitor, records_keywords
 from dlvr_plugin.method._runtime.loss_weight import LossWeight
 from dlvr_plugin.method._runtime.recipe_state import RecipeState
 from dlvr_plugin.method._runtime.recomputation import compute_once
 from dlvr_plugin.method._runtime.saved_recipe import name_tensor
-from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
+from dlvr_plugin.method._runtime.scalar_loss import ScalarLoss, as_scalar_loss  # noqa: F401  stored tensors name it here
 from dlvr_plugin.method._runtime.self_training_t import BETAS, SelfTrainingT
 from dlvr_plugin.method._tensors.inputs import MIN_SIZE, Clips, accepted_channels, as_clips, check_inputs
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching
@@ -31,6 +30,7 @@ from dlvr_plugin.method.plain_loss import PlainLoss
 from dlvr_plugin.method.recipes import builtin
 from dlvr_plugin.method.recipes.choice import RecipeArguments, choose_recipe
 from dlvr_plugin.method.recipes.recipe import Recipe
+from dlvr_plugin.stored.pickles import upgrade_learned_loss
 
 if TYPE_CHECKING:
     _RecipeArgument = builtin.RecipeName | Recipe
@@ -53,8 +53,8 @@ class LearnedPerceptualLoss(RecipeState):
         recipe: The loss network and the loss terms: learned heads on a frozen ResNet, with ('antialiased') or without
             ('backbone') terms against aliasing, ``TextureNetT`` ('texture'), or the paper's ``LossNetT`` ('pointwise').
             The default is 'antialiased' for RGB and grayscale, 'texture' for other channel counts, and 'pointwise' if
-            ``layers`` is set or ``start`` is 'bundled'. If no argument selects a recipe, a loaded state does. In
-            Python, a ``Recipe`` also works.
+            ``start`` is 'bundled'. If no argument selects a recipe, a loaded state does. In Python, a ``Recipe`` also
+            works.
         backbone: The frozen ResNet: 'bundled' for a distilled ResNet-18, 'resnet18' to download the original (47 MB),
             or the path of its weights.
         fidelity_weight: Factor for the weight of the recipe's pixel error. Higher values give a result that is closer
@@ -94,7 +94,7 @@ class LearnedPerceptualLoss(RecipeState):
     """
 
     loss_weight = LossWeight()
-    trainer_applies_weight: ClassVar[bool | None] = None
+    trainer_applies_weight: ClassVar[bool] = False
     scale: float  # the factor that the loss applies
     _custom_recipe: Recipe | None  # built-in recipes are looked up by name, so pickles do not contain them
     excess_weight, alias_weight = 0.0, 4.0  # the defaults
@@ -129,7 +129,7 @@ class LearnedPerceptualLoss(RecipeState):
         super().__init__()
         self._backbone, self._custom_recipe = backbone, recipe if isinstance(recipe, Recipe) else None
         named = recipe.name if isinstance(recipe, Recipe) else recipe
-        self._arguments = RecipeArguments(named, backbone, layers is not None, start, num_channels)
+        self._arguments = RecipeArguments(named, backbone, max(layers or [0]), start, num_channels)
         self.recipe = choose_recipe(self._arguments)
         self._check_recipe(backbone, start, fidelity_weight, excess_weight, num_channels)
         if len(value_range) != 2 or not -math.inf < value_range[0] < value_range[1] < math.inf:
@@ -204,7 +204,8 @@ class LearnedPerceptualLoss(RecipeState):
 
     def _adopt(self, name: str) -> None:
         self.recipe = name
-        self.matching = replace(self.matching, layers=self._recipe.layers, num_layers=self.net_t.num_layers)
+        layers = self.matching.layers if self._arguments.deepest_layer else self._recipe.layers
+        self.matching = replace(self.matching, layers=layers, num_layers=self.net_t.num_layers)
 
     def __setattr__(self, name: str, value: Any) -> None:
         """Reject a schedule that leaves the valid range, because a negative weight would reward the error."""
@@ -216,7 +217,8 @@ class LearnedPerceptualLoss(RecipeState):
         super().__setattr__(name, value)
 
     def __setstate__(self, state: dict[str, Any]) -> None:
-        super().__setstate__(complete_pickled_state(state))
+        state = upgrade_learned_loss(state)
+        super().__setstate__({'_monitor': InputMonitor(), **state, '_arguments': RecipeArguments(*state['_arguments'])})
 
     @property
     def relation_weight(self) -> float:
@@ -262,7 +264,6 @@ class LearnedPerceptualLoss(RecipeState):
         clips = as_clips(output, target, weight, time_dim=self.time_dim, value_range=self.value_range)
         self._monitor.check_values(clips, weight, self.value_range, self.time_dim)
         self._report_ignored_backbone()
-        report_changed_default(self._monitor, self._arguments, self.recipe, self._given)
         self._report_ignored_relation(output, target, clips.target.shape[1])
         if not self.training and clips.output.requires_grad and self.start == 'random' and self.learner.is_untrained:
             self._monitor.warn(

@@ -49,10 +49,6 @@ class MetricContext:
     device: torch.device | None = None
 
 
-How = MetricContext
-"""The name of ``MetricContext`` up to version 0.4."""
-
-
 @dataclass(frozen=True, kw_only=True)
 class MetricSpec:
     """Description of a metric: how to compute it, what it requires, and how to display it.

@@ -114,7 +114,7 @@ register(
         summary='distance between the Farneback optical flow of output and ground truth (TecoGAN)',
         direction='lower',
         decimals=4,
-        unit='pixels a frame',  # a released value; update_wording converts it to the displayed text
+        unit='pixels per frame',
         aspect='motion',
         looks_at='previous',
         settings={'norm': 'tof_norm', 'crop': 'tof_crop', 'crop_border': 'crop_border'},

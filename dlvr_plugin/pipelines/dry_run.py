@@ -19,7 +19,6 @@ from dlvr_plugin.pipelines.test_run import prepare_test
 from dlvr_plugin.pipelines.training_setup import Training, prepare
 from dlvr_plugin.run_checks.option_values import is_training
 from dlvr_plugin.run_checks.stages import Pairs
-from dlvr_plugin.run_checks.starting_point import StartingPoint
 from dlvr_plugin.run_checks.trial_step import take_first_step
 
 
@@ -46,11 +45,6 @@ def find_start_warnings(document: Document, root: Path) -> list[str]:
             return list(prepare_test(*_complete(document, root, is_train=False), pairs='all')[0].start_warnings)
         with _prepared_training(document, root, pairs='all') as training:
             return list(getattr(training.model, 'start_warnings', ()))
-
-
-def try_training(document: Document, root: Path) -> StartingPoint:
-    """Return the result of ``find_start_warnings`` in the form of version 0.9."""
-    return StartingPoint(warnings=find_start_warnings(document, root))
 
 
 def measure_step(document: Document, root: Path) -> float:

@@ -17,7 +17,6 @@ from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.options.declare import section_of
 from dlvr_plugin.options.problems import dotted, sections_in, typed_sections
 from dlvr_plugin.run_checks.loss_options import find_loop_arguments
-from dlvr_plugin.run_checks.loss_options import warn_of_drowned_losses as warn_of_drowned_losses
 from dlvr_plugin.weights.held_losses import modules_of
 
 

@@ -144,7 +144,7 @@ def _changed_settings(
 
 
 def _infer_setups(model: Any, state: Mapping[str, Any], current: list[Setup], changed: Collection[str]) -> list[Setup]:
-    """Return the setups of a state from version 0.8 or earlier, which does not record them."""
+    """Return the setups of a state that does not record them, such as one that BasicSR has saved."""
     setups = _rebuild(model, state, current, changed) if changed else deepcopy(current)
     net = model.get_bare_model(getattr(model, 'net_g', nn.Identity()))
     generator = [f'net_g.{name}' for name, _ in net.named_parameters()]

@@ -38,7 +38,7 @@ class Position:
             current_iter=state['iter'],
             rollbacks=state.get('rollbacks', 0),
             last_saved=state['iter'] if is_own else -1,
-            # Up to version 0.2, states were saved after their validation, and do not record it.
+            # A state that does not record its validation counts as validated.
             last_validated=state.get('validated', state['iter']),
             spare=state['iter'] if is_own and state.get('is_spare') else 0,
         )

@@ -137,7 +137,7 @@ def _is_basicsr_state(state: Mapping[str, Any]) -> bool:
 
 def _find_problem(state: Mapping[str, Any]) -> str | None:
     entries = {name: state.get(name) for name in ('seed', 'rollbacks')}
-    if 'division' in state:  # missing in states from version 0.2.0
+    if 'division' in state:
         division = state['division']
         if not isinstance(division, dict) or set(division) != set(_DIVISION):
             return f'division must have the keys {", ".join(_DIVISION)}'

@@ -16,7 +16,7 @@ from av.video.stream import VideoStream
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import open_regular
 from dlvr_plugin.video.probe import announced_frames, announced_rate, no_frame, open_video
-from dlvr_plugin.video.reading import FieldOrder as FieldOrder
+from dlvr_plugin.video.reading import FieldOrder
 from dlvr_plugin.video.timestamps import FrameTimes, GivenTimes, can_seek, is_joinable, last_duration, read_packets
 
 _ROUNDING_SECONDS = Fraction(1, 5)  # audio can make the container duration exceed the video duration by this much
@@ -140,7 +140,6 @@ def decode_video(
     deinterlace: bool = False,
     on_cut: OnCut | None = None,
     nearby: bool = False,
-    old_times: bool = False,
     field_order: FieldOrder | None = None,
     keep_fields: bool = False,
 ) -> Generator[tuple[VideoFrame, int], None, None]:
@@ -153,7 +152,6 @@ def decode_video(
         on_cut: Called once after the last frame with a message about missing or corrupt frames. If None, such frames
             raise an error.
         nearby: Accept frames near ``start`` if an exact seek would require decoding from the beginning.
-        old_times: Compute timestamps as older versions did, in order to resume a job that such a version started.
         field_order: With ``deinterlace``, deinterlace all frames in this order instead of following their flags.
             With 'progressive', all frames are yielded unchanged.
         keep_fields: Yield interlaced frames unchanged.
@@ -167,7 +165,7 @@ def decode_video(
     """
     with open_video(path) as (container, stream):
         done = Progress()
-        decoded = _decode_from(path, container, stream, start, done, nearby=nearby, old_times=old_times)
+        decoded = _decode_from(path, container, stream, start, done, nearby=nearby)
         if field_order == 'progressive':
             whole = decoded
         elif deinterlace:
@@ -227,10 +225,9 @@ def _decode_from(
     done: Progress,
     *,
     nearby: bool,
-    old_times: bool,
 ) -> Iterator[tuple[VideoFrame, int]]:
     """Yield frames from the beginning of the video, or from shortly before ``start`` if seeking is possible."""
-    packets, times = read_packets(container, stream, old_times=old_times)
+    packets, times = read_packets(container, stream)
     if start is None or not can_seek(container, stream, times, nearby=nearby):
         done.is_whole = True
         yield from _decode(packets, times, done)
@@ -249,7 +246,7 @@ def _decode_from(
             yield from frames
             return
     with open_video(path) as (again, same):
-        yield from _decode_from(path, again, same, None, done, nearby=nearby, old_times=old_times)
+        yield from _decode_from(path, again, same, None, done, nearby=nearby)
 
 
 def _decode(packets: Iterator[Packet], times: FrameTimes, done: Progress) -> Iterator[tuple[VideoFrame, int]]:

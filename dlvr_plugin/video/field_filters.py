@@ -12,7 +12,7 @@ from av.filter import Graph
 from av.video.frame import VideoFrame
 from av.video.plane import VideoPlane
 
-from dlvr_plugin.video.decoder import FieldOrder
+from dlvr_plugin.video.reading import FieldOrder
 
 _MATCHABLE = ('yuv420p', 'yuv422p', 'yuv444p', 'yuv411p', 'yuv410p')  # the pixel formats that fieldmatch can analyze
 

@@ -14,10 +14,10 @@ from av.video.frame import VideoFrame
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import FieldMode
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.video.decoder import FieldOrder
 from dlvr_plugin.video.field_filters import Timed, deinterlace_fields
 from dlvr_plugin.video.interlacing import sample_frames
 from dlvr_plugin.video.probe import VideoInfo, announced_rate, open_video
+from dlvr_plugin.video.reading import FieldOrder
 from dlvr_plugin.video.telecine import CYCLE_FIELDS, CYCLE_FRAMES, REACH, film_frames, find_cycles
 
 Decode = Callable[[int | None], Generator[tuple[VideoFrame, int], None, None]]

@@ -11,9 +11,10 @@ import numpy as np
 from av.video.frame import VideoFrame
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.video.decoder import FieldOrder, decode_video
+from dlvr_plugin.video.decoder import decode_video
 from dlvr_plugin.video.field_filters import Timed, deinterlace_fields
 from dlvr_plugin.video.probe import VideoInfo, open_video
+from dlvr_plugin.video.reading import FieldOrder
 
 _PLACES, _FRAMES = (0.0, 0.3, 0.6), 10  # positions in the video that are sampled, and frames per position
 _MORE_PLACES = (0.0, 0.15, 0.3, 0.45, 0.6, 0.75, 0.9)  # overruling a flag needs more evidence

@@ -125,17 +125,17 @@ class VideoInfo:
         return round(float(angle) / 90) * 90 % 360
 
 
-def probe_video(path: str | Path, *, untagged: Untagged = 'auto', old_times: bool = False) -> VideoInfo:
+def probe_video(path: str | Path, *, untagged: Untagged = 'auto') -> VideoInfo:
     """Read the metadata of a video file, decoding only its first frame.
 
-    ``untagged`` is the color matrix to assume if the file does not specify one. See ``decode_video`` for ``old_times``.
+    ``untagged`` is the color matrix to assume if the file does not specify one.
 
     Raises:
         DataError: The file cannot be opened, has no decodable frame, or uses an unsupported color format.
     """
     with open_video(path) as (container, stream):
         stream.thread_type = 'SLICE'  # one frame is enough
-        packets, times = read_packets(container, stream, old_times=old_times)
+        packets, times = read_packets(container, stream)
         frame, start = _first_frame(Path(path), packets, times)
         info = _describe(Path(path), container, stream, frame, start, untagged)
         return replace(info, can_seek=can_seek(container, stream, times))

@@ -11,12 +11,12 @@ import cv2
 import numpy as np
 from av.video.frame import VideoFrame
 
-from dlvr_plugin.core.choices import VIDEO_SUFFIXES as VIDEO_SUFFIXES
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.video.color import FrameDecoder
-from dlvr_plugin.video.decoder import ALLOW_CUT, FieldOrder, OnCut, decode_video
+from dlvr_plugin.video.decoder import ALLOW_CUT, OnCut, decode_video
 from dlvr_plugin.video.fields import FieldConversion
 from dlvr_plugin.video.probe import Untagged, VideoInfo, announced_rate, open_video, probe_video
+from dlvr_plugin.video.reading import FieldOrder
 
 _VIEW_SIZE = (160, 90)  # the width and height at which frames are compared for scene detection
 _SUDDEN = 1.5  # at a scene cut, the frame difference exceeds the previous difference by this factor
@@ -47,7 +47,6 @@ def read_frames(
     deinterlace: bool = False,
     on_cut: OnCut | None = None,
     nearby: bool = False,
-    old_times: bool = False,
     field_order: FieldOrder | None = None,
     info: VideoInfo | None = None,
     conversion: FieldConversion | None = None,
@@ -64,7 +63,7 @@ def read_frames(
     Raises:
         DataError: The file cannot be probed or decoded, or the frame size changes.
     """
-    info = info or probe_video(path, untagged=untagged, old_times=old_times)
+    info = info or probe_video(path, untagged=untagged)
     convert = FrameDecoder(
         matrix=info.matrix,
         is_full_range=info.is_full_range,
@@ -79,7 +78,6 @@ def read_frames(
             deinterlace=deinterlace and conversion is None,
             on_cut=on_cut,
             nearby=nearby,
-            old_times=old_times,
             field_order=field_order,
             keep_fields=conversion is not None,
         )

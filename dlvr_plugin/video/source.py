@@ -129,29 +129,12 @@ class VideoSource(FrameSource):
             info = replace(info, matrix='bt709', transfer='bt709', primaries='bt709')
         self.info = info
         self.time_base, self.announced = info.time_base, info.num_frames
-        self._old_times = self._has_warned = self._has_lost_frames = self._has_combing = False
+        self._has_warned = self._has_lost_frames = self._has_combing = False
 
     @property
     def frame_rate(self) -> float:
         """The declared frames per second after any conversion, or 0 if unknown."""
         return float(self._conversion.info.frame_rate or 0) if self._conversion else read_frame_rate(self.path)
-
-    def take_old_times(self) -> bool:
-        """Switch to legacy timestamp computation, to resume a job started by an older version.
-
-        Return True if this changes the video metadata in ``info``.
-        """
-        known, self._old_times = self.info, True
-        self.info = self._probed = probe_video(self.path, old_times=True)
-        return self.info != known
-
-    def take_old_tone_mapping(self) -> None:
-        """Ignore the file's peak luminance when tone mapping, as version 0.3 did.
-
-        This keeps the brightness consistent when resuming a job that was started with that version.
-        """
-        if self._map is not None:
-            self._map = ToneMapper(self._map.transfer)
 
     @cached_property
     def _interlacing(self) -> Interlacing:
@@ -259,7 +242,6 @@ class VideoSource(FrameSource):
             on_cut=on_cut,
             num_bits=num_bits if self._map is None else 16,
             nearby=nearby,
-            old_times=self._old_times,
             field_order=self.field_order,
             info=self._probed,
             conversion=self._conversion,

@@ -11,8 +11,8 @@ import cv2
 import numpy as np
 from av.video.frame import VideoFrame
 
-from dlvr_plugin.video.decoder import FieldOrder
 from dlvr_plugin.video.field_filters import Timed, deinterlace_fields, match_fields
+from dlvr_plugin.video.reading import FieldOrder
 
 CYCLE_FIELDS, CYCLE_FRAMES = 10, 4  # pulldown spreads four film frames over ten fields
 REACH = 2  # cycles on each side that help to find the phase of the cadence

@@ -178,27 +178,12 @@ class PacketTimes:
 FrameTimes = GivenTimes | PacketTimes
 
 
-def read_packets(
-    container: InputContainer, stream: VideoStream, *, old_times: bool = False
-) -> tuple[Iterator[Packet], FrameTimes]:
+def read_packets(container: InputContainer, stream: VideoStream) -> tuple[Iterator[Packet], FrameTimes]:
     """Return an iterator over all packets of a video stream, and an object that computes their frame timestamps.
 
-    ``container`` must be positioned before its first packet. ``old_times`` selects legacy timestamps, to resume a job
-    of an older version. They differ for concatenated recordings and for files with only decoding timestamps.
+    ``container`` must be positioned before its first packet. A file may store presentation or decoding timestamps.
     """
-    if old_times:
-        packets, times = _find_times(container, stream, container.demux(stream))
-        return packets, times if times.is_exact else GivenTimes(is_exact=False)
-    return _find_times(container, stream, demux(container, [stream]))
-
-
-def _find_times(
-    container: InputContainer, stream: VideoStream, packets: Iterator[Packet]
-) -> tuple[Iterator[Packet], FrameTimes]:
-    """Detect whether a file stores presentation or decoding timestamps.
-
-    Return an iterator over all packets, and the object that computes frame timestamps from them.
-    """
+    packets = demux(container, [stream])
     if container.format.name in ('avi', 'asf'):
         return packets, PacketTimes(by_pts=False)
     if not stream.codec_context.has_b_frames:

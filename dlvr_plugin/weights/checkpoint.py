@@ -22,9 +22,8 @@ from torch import Tensor, nn
 from dlvr_plugin.core.errors import CheckpointError, DataError
 from dlvr_plugin.core.filesystem.files import write_atomic
 from dlvr_plugin.core.filesystem.regular_files import hash_open, open_regular
-from dlvr_plugin.core.filesystem.stamps import has_stamp
 from dlvr_plugin.core.names import shorten
-from dlvr_plugin.weights.description import DESCRIPTION, description_in, name_checkpoint, with_free_center
+from dlvr_plugin.weights.description import DESCRIPTION, name_checkpoint, with_free_center
 from dlvr_plugin.weights.foreign_names import with_basicsr_names
 from dlvr_plugin.weights.legacy_format import convert_to_zip, is_legacy
 from dlvr_plugin.weights.model_zoo import (
@@ -92,22 +91,6 @@ def read_checkpoint(path: str | Path) -> dict[str, Any]:
         if path.suffix.lower() == SAFETENSORS or has_safetensors_header(path):
             return _read_safetensors(path)
         return _read_open(file, path)
-
-
-def is_own_weight_file(path: Path) -> bool:
-    """Return True if a checkpoint appears to have been written by ``dlvr blend`` or ``dlvr convert``.
-
-    Such files have an embedded checksum. Files from version 0.3 and earlier do not, and are recognized by the version
-    number in their metadata.
-    """
-    if has_stamp(path):
-        return True
-    try:
-        content = read_checkpoint(path)
-        description = description_in(content, path) or {}
-    except CheckpointError:
-        return False
-    return set(content) == {'params', DESCRIPTION} and {'version', 'run'} <= set(description)
 
 
 def read_hashed_checkpoint(path: str | Path, *, expected: str | None = None) -> tuple[dict[str, Any], str]:

@@ -120,8 +120,8 @@ def _log_recipe(model: Any, path: str, loss: Any, option: str, section: Any) -> 
         reason = 'because recipe is set'
     elif section.get('backbone', 'bundled') != 'bundled':
         reason = f'with backbone: {section["backbone"]}'
-    elif section.get('layers') or section.get('start') == 'bundled':
-        reason = f'because {"layers" if section.get("layers") else "start: bundled"} selects it'
+    elif section.get('start') == 'bundled':
+        reason = 'because start: bundled selects it'
     else:
         reason = 'which is the default'
     get_logger().info(f'{option} uses the {loss.recipe} recipe, {reason}.')

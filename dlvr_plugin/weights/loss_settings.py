@@ -5,12 +5,10 @@ from typing import Any
 
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.typed_values import as_yaml
+from dlvr_plugin.stored.states import UNKNOWN_SETTINGS, upgrade_loss_settings
 from dlvr_plugin.weights.held_losses import modules_of, option_of
 
 _DIGEST = 'frozen_t'
-# What 0.11 and earlier releases used. Their training states record no settings.
-_EARLIER_DEFAULTS = {'random_shift': 0, 'flips': False}
-_EARLIER_LAYERS = 4
 
 
 def _holders(model: Any) -> Iterator[tuple[str, Any]]:
@@ -27,32 +25,7 @@ def loss_settings_of(model: Any) -> dict[str, dict[str, Any]]:
 
 def read_loss_settings(model: Any, state: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
     """Return the settings that a training state records, or that its release implies, by the path of their loss."""
-    if 'loss_settings' in state:
-        return dict(state['loss_settings'])
-    found: dict[str, dict[str, Any]] = {}
-    options = state.get('options') or {}
-    for path, holder in _holders(model):
-        names = {each.__name__ for each in type(holder).__mro__}
-        sections = [each for each in _sections_in(options) if str(each.get('type', each.get('model_type'))) in names]
-        if not sections:  # the loss may have been added for the rest of the run
-            continue
-        found[path] = {name: value for name, value in _EARLIER_DEFAULTS.items() if name not in sections[0]}
-        has_counted_layers = holder is model and 'num_feat' in (options.get('network_t') or {})
-        if not (has_counted_layers or sections[0].get('layers')) and (
-            layers := holder.default_settings().get('layers')
-        ):
-            found[path]['layers'] = layers[:_EARLIER_LAYERS]
-        if getattr(holder, 'has_bundled_t', False):
-            found[path][_DIGEST] = 'earlier'
-    return found
-
-
-def _sections_in(section: Any) -> Iterator[Mapping[str, Any]]:
-    if isinstance(section, Mapping):
-        yield section
-        section = list(section.values())
-    for each in section if isinstance(section, list) else ():
-        yield from _sections_in(each)
+    return upgrade_loss_settings(state, _holders(model))
 
 
 def keep_loss_settings(model: Any, saved: Mapping[str, Mapping[str, Any]]) -> None:
@@ -63,9 +36,8 @@ def keep_loss_settings(model: Any, saved: Mapping[str, Mapping[str, Any]]) -> No
         digest = getattr(holder, 'frozen_digest', None)
         if digest and path not in saved:
             logger.warning(
-                f'The training state does not record the settings of {option}, so it uses the current defaults. If '
-                'this run has used the loss in version 0.11 or earlier, its defaults were random_shift: 0, flips: '
-                'false and another bundled T. The changelog shows how to keep them.'
+                f'The training state does not record the settings of {option}, so it uses the current defaults. '
+                + UNKNOWN_SETTINGS
             )
         for name, default in holder.default_settings().items():
             if settings.get(name, default) != default and holder.keep_setting(name, settings[name]):

@@ -33,7 +33,6 @@ class BundledModel(NamedTuple):
     scale: int = 4
     folder: Path = RESTORERS_FOLDER
     base: str | None = None  # the downloadable model that provides the layers that are not in the file
-    is_legacy: bool = False
 
 
 class NamedModel(NamedTuple):
@@ -66,14 +65,6 @@ _BUNDLED_MODELS = {
     'footage_sharp': BundledModel('Any video: compressed, soft or clean, live action or animation.'),
     'footage': BundledModel('The same, with a softer result and no added grain.'),
     'footage_x2': BundledModel('Like footage, for 720p and 1080p. The default for outputs of up to 2x.', scale=2),
-    'phone': BundledModel(
-        'Compressed video. Recurrent. Adds synthetic grain, which can form a mosaic.', is_legacy=True
-    ),
-    'photographs': BundledModel(
-        'Clean video without noise or compression. Recurrent, with little flicker.', is_legacy=True
-    ),
-    'phone_edsr': BundledModel('The phone model of version 0.2. Single-image.', is_legacy=True),
-    'photographs_edsr': BundledModel('The photographs model of version 0.2. Single-image.', is_legacy=True),
     'basicvsr-learned': BundledModel(
         'Clean or lightly compressed video. BasicVSR with LearnedPerceptualLoss.',
         folder=FINETUNED_FOLDER,

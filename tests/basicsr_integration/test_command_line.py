@@ -4,7 +4,7 @@ import sys
 
 import pytest
 
-from dlvr_plugin.basicsr_integration.scripts.command_line import adapt_argument, report_option_problems
+from dlvr_plugin.basicsr_integration.scripts.command_line import adapt_argument, describe_option_problems
 from dlvr_plugin.core.errors import CheckpointError, DataError, InvalidValueError
 from tests.basicsr_integration.stock_runs import stock_options
 from tests.helpers import REPOSITORY, read_options, write_options
@@ -98,14 +98,12 @@ def test_failed_run_names_a_quoted_number(opt, pipeline, host_log, monkeypatch, 
 
 
 @pytest.mark.parametrize(('content', 'message'), [(None, 'does not exist'), (b'train:\n\tlr: 1', 'run.yml:2')])
-def test_unreadable_option_file_is_explained(tmp_path, host_log, content, message):
+def test_unreadable_option_file_is_explained(tmp_path, content, message):
     if content:
         (tmp_path / 'run.yml').write_bytes(content)
-    report_option_problems(['-opt', str(tmp_path / 'run.yml'), '--auto_resume'])
-    assert message in host_log[-1]
+    assert message in describe_option_problems(['-opt', str(tmp_path / 'run.yml'), '--auto_resume'])
 
 
-def test_valid_files_and_files_of_forks_are_not_blamed(opt, tmp_path, host_log):
+def test_valid_files_and_files_of_forks_are_not_blamed(opt, tmp_path):
     for options in (opt, {'model_type': 'ForkModel', 'own_key': 1}):
-        report_option_problems(['-opt', str(write_options(options, tmp_path / 'run.yml'))])
-    assert not host_log
+        assert not describe_option_problems(['-opt', str(write_options(options, tmp_path / 'run.yml'))])

@@ -102,13 +102,6 @@ print(sys.modules['dlvr_plugin'].__file__)
     assert python('-c', code, path=[plain_basicsr]).strip() == str(REPOSITORY / 'dlvr_plugin/__init__.py')
 
 
-@pytest.mark.slow
-def test_hook_of_version_0_4_still_loads_the_plugin(python, tmp_path):
-    (tmp_path / 'site/_dlvr_plugin_hook.py').write_bytes((REPOSITORY / 'tests/stored/import_hook_0.4.txt').read_bytes())
-    code = "from basicsr.utils.registry import *; print('FRVSRModel' in MODEL_REGISTRY, 'HuberLoss' in LOSS_REGISTRY)"
-    assert python('-c', code) == 'True True\n'
-
-
 @pytest.mark.parametrize(
     ('words', 'variables', 'policy'),
     [

@@ -12,7 +12,7 @@ from tests.warm_python import run_python
 pytestmark = pytest.mark.slow
 
 IMPORT = 'import dlvr_plugin\n'
-APPLY = 'dlvr_plugin.host.apply()\n'
+APPLY = 'dlvr_plugin.basicsr_integration.apply_patches()\n'
 TRAIN = 'from basicsr.train import train_pipeline\ntrain_pipeline({root!r})\n'
 
 
@@ -32,7 +32,7 @@ def start(tmp_path):
 
 
 def test_basicsr_train_script_works_with_explicit_plugin_import(clip_root, tmp_path, start):
-    """The script uses the plugin's model on a CPU, without calling ``host.apply()``."""
+    """The script uses the plugin's model on a CPU, without calling ``apply_patches()``."""
     opt = tiny_options(clip_root)
     opt['train']['ema_decay'] = 0.9
     opt['datasets']['val'] = video_test_set(clip_root, 3)

@@ -51,7 +51,7 @@ def as_built(opt):
 def test_learned_loss_produces_same_weights_as_discriminative_space_model(clip_root, model, frames):
     adam = {'type': 'Adam', 'lr': 1e-4, 'betas': [0.9, 0.99], 'fused': True}
     opt = stock_options(clip_root, model, 'perceptual_opt')
-    opt['train']['perceptual_opt'].update(loss_weight=1 / MATCHING_SCALE, layers=[1, 2, 3, 4], lr=1e-4, grid_weight=0)
+    opt['train']['perceptual_opt'].update(loss_weight=1 / MATCHING_SCALE, recipe='pointwise', lr=1e-4, grid_weight=0)
     method = as_built(opt) | {'model_type': 'DiscriminativeSpaceModel', 'host_model': model}
     method['network_t'] = {'type': 'LossNetT', 'num_feat': RANDOM_T_CHANNELS, 'num_feat_classifier': 64}
     del method['train']['perceptual_opt']

@@ -11,18 +11,17 @@ from tests.helpers import REPOSITORY
 from tests.warm_python import run_python
 
 CODE = """
-import warnings
-warnings.simplefilter('error', FutureWarning)
 import dlvr_plugin
 from basicsr.models.base_model import BaseModel
+from dlvr_plugin.basicsr_integration.bug_fixes import apply_patches, bug_fixes
 from dlvr_plugin.basicsr_integration.patch import hash_source
 
-for repair in dlvr_plugin.host.repairs():
+for repair in bug_fixes():
     function = getattr(repair.owner, repair.name)
     assert hash_source(function) == repair.source and not hasattr(function, '_patch_of_dlvr_plugin')
 for name in ('get_optimizer', 'reduce_loss_dict', 'get_current_log'):
     assert getattr(BaseModel, name).__module__ == 'basicsr.models.base_model'
-print(*(repair.place for repair in dlvr_plugin.host.apply()))
+print(*(repair.place for repair in apply_patches()))
 """
 
 

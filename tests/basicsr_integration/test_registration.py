@@ -53,7 +53,7 @@ assert 'basicsr' not in sys.modules
         'from dlvr_plugin.losses import LearnedPerceptualLoss',
         'from dlvr_plugin.archs import JointPass',  # imports BasicSR in the middle of the plugin's import
         'from dlvr_plugin.core.log import muted',
-        'import dlvr_plugin; assert dlvr_plugin.host.apply() and dlvr_plugin.models.FRVSRModel',
+        'import dlvr_plugin; assert dlvr_plugin.basicsr_integration.apply_patches() and dlvr_plugin.models.FRVSRModel',
         SHIM + 'import basicsr, dlvr_plugin',
     ],
 )

@@ -83,7 +83,7 @@ def test_listing_has_every_model_and_fits_in_80_columns(capsys):
 
 
 def test_status_follows_the_cached_file(server, capsys):
-    assert main(['models', '--download', 'phone', 'realesr-general']) == 0
+    assert main(['models', '--download', 'footage', 'realesr-general']) == 0
     assert listed(capsys)['realesr-general'][-1] == 'downloaded'
     cached_path(server.url).write_bytes(b'mine')
     assert listed(capsys)['realesr-general'][-1] == 'wrong file'
@@ -121,7 +121,7 @@ def test_find_model_suggests_downloadable_names(typed, meant):
 @pytest.mark.parametrize('create', [Path.touch, Path.mkdir], ids=['file', 'folder'])
 def test_existing_path_takes_precedence_over_a_downloadable_name(create):
     assert is_downloadable('realesr-general')
-    assert not is_downloadable('phone')
+    assert not is_downloadable('footage')
     create(Path('realesr-general'))
     assert not is_downloadable('realesr-general')
     assert find_model('realesr-general') == Path('realesr-general')

@@ -1,26 +1,21 @@
 """Tests that ``dlvr restore`` never silently writes a wrong result, and that its videos suit common players."""
 
 import importlib.util
-import json
 from pathlib import Path
 from types import SimpleNamespace
 
-import av
 import cv2
 import numpy as np
 import pytest
-import torch
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.tools.engine import openvino_backend
-from dlvr_plugin.tools.engine.bundled_models import find_model
-from dlvr_plugin.tools.engine.engine import Engine, to_image, to_tensor
-from dlvr_plugin.tools.engine.model_files import load_generator
-from dlvr_plugin.tools.restoration import autotune, job, pipeline
+from dlvr_plugin.tools.engine.engine import Engine
+from dlvr_plugin.tools.restoration import autotune, pipeline
 from dlvr_plugin.tools.restoration.scan import find_scenes
-from dlvr_plugin.tools.restoration.sources import VideoSource
 from dlvr_plugin.video.interlacing import find_interlacing
 from dlvr_plugin.video.probe import probe_video
+from dlvr_plugin.video.source import VideoSource
 from tests.cli.restore_files import write_frames, write_model, write_video
 from tests.tools.restoration.videos import moving_images, tiny_generator
 from tests.video.ffmpeg_videos import ffmpeg, make_video, pictures
@@ -94,22 +89,6 @@ def test_scene_cut_is_detected_in_monochrome_video(tint):
     assert find_scenes(frames, threshold=27) == [0, 4, 8]
 
 
-@torch.no_grad()
-@pytest.mark.parametrize('name', ['phone', 'photographs'])
-def test_subtitle_change_does_not_cause_ghosting(name):
-    net = load_generator(find_model(name)).net
-
-    def frame(text):
-        large = np.full((96, 400, 3), 60, np.uint8)
-        cv2.putText(large, text, (10, 60), cv2.FONT_HERSHEY_SIMPLEX, 1.3, (255, 255, 255), 3, cv2.LINE_AA)
-        return to_tensor(cv2.resize(large, None, fx=0.25, fy=0.25, interpolation=cv2.INTER_AREA))
-
-    new = frame('Turn left here.')
-    after_change = net(torch.stack([*[frame('Where are we now?')] * 4, new], dim=1))[:, -1]
-    difference = np.abs(to_image(after_change).astype(int) - to_image(net(new[:, None])[:, 0]))
-    assert difference.mean() < 1
-
-
 @pytest.mark.parametrize(
     ('words', 'size', 'pixel_format'),
     [
@@ -122,21 +101,6 @@ def test_outscale_rounds_output_size_to_fit_chroma_subsampling(restore, words, s
     assert restore(f'film.mp4 -o out.mp4 {words}') == 0
     info = probe_video('out.mp4')
     assert (info.size, info.pixel_format) == (size, pixel_format)
-
-
-def test_resuming_legacy_job_preserves_odd_frame_size(restore, monkeypatch, host_log):
-    words = 'film.mp4 -o out.mp4 --outscale 1.5 --segment 1'
-    with monkeypatch.context() as patch:
-        patch.setattr(job, 'size_multiples', lambda *_: (1, 1))
-        assert restore(f'{words} --share 1/2') == 0
-    plan = json.loads(Path('.out.mp4.restoring/plan.json').read_text())
-    del plan['has_old_output']
-    Path('.out.mp4.restoring/plan.json').write_text(json.dumps(plan))
-    host_log.clear()
-    assert restore(words) == 0
-    with av.open('out.mp4') as container:
-        assert [(frame.height, frame.width) for frame in container.decode(video=0)] == [(45, 81)] * 2
-    assert any('yuv444p' in line for line in host_log)
 
 
 def test_grayscale_video_is_encoded_as_yuv420p(restore):
@@ -173,7 +137,7 @@ def test_tonemap_uses_peak_luminance_metadata_to_preserve_highlights(tmp_path, m
 @pytest.mark.parametrize(
     ('words', 'flag'),
     [
-        ('film.mp4 --model phone', '--model'),
+        ('film.mp4 --model footage', '--model'),
         ('film.mp4 --fps 50', '--fps'),
         ('film.mp4 --fps 24', '--fps'),
         ('frames --fps 50', '--fps'),

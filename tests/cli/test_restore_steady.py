@@ -89,7 +89,7 @@ def test_downloadable_models_are_steadied_by_default(words, strength):
 @pytest.mark.parametrize(
     ('words', 'message'),
     [
-        (['--steady', '--model', 'phone'], '--steady'),
+        (['--steady', '--model', 'ovd-s-pixel'], '--steady'),
         (['--steady-strength', '80'], '80'),
         (['--steady-strength', 'nan'], 'nan'),
         (['--no-steady', '--steady-strength', '0.5'], '--no-steady'),

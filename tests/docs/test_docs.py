@@ -55,12 +55,6 @@ def test_index_links_to_every_page():
     assert {page.name for page in index.parent.glob('*.md')} - {'README.md'} <= set(links_of(index))
 
 
-def test_links_to_released_sections_keep_working():
-    for line in Path(__file__).with_name('released_anchors.txt').read_text(encoding='utf-8').splitlines():
-        page, *anchors = line.split()
-        assert set(anchors) - anchors_of(REPOSITORY / page) == set(), page
-
-
 @pytest.mark.slow
 def test_generated_files_are_up_to_date():
     """Runs in a new process, because other tests register classes that would appear in the references."""

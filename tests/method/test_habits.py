@@ -244,25 +244,13 @@ def test_loss_weight_scales_the_value_and_the_gradient():
     assert_same(found, unit | {key: unit[key] / 4 for key in ('loss', 'gradient')})
 
 
-@pytest.mark.parametrize(('kind', 'module'), [(WeightedByTrainer, 'other'), (LearnedPerceptualLoss, 'traiNNer.losses')])
-def test_weight_is_not_applied_twice_if_the_trainer_applies_it(kind, module):
-    torch.manual_seed(0)
-    with pytest.warns(UserWarning, match='trainer_applies_weight'):
-        criterion = eval('kind(loss_weight=0.5)', {'__name__': module, 'kind': kind})
-    assert criterion.loss_weight == 0.5
-    criterion.loss_weight = 0.25
-    assert criterion.loss_weight == 0.25
-    assert criterion(*pair()) == seeded_loss()(*pair())
-
-
 @pytest.mark.filterwarnings('error::UserWarning')
-@pytest.mark.parametrize('module', ['other', 'traiNNer.losses'])
 @pytest.mark.parametrize('base', [WeightedByTrainer, LearnedPerceptualLoss])
 @pytest.mark.parametrize(('is_applied_by_trainer', 'factor'), [(True, 1), (False, 0.5)])
-def test_class_attribute_decides_who_applies_the_weight(is_applied_by_trainer, factor, base, module):
+def test_class_attribute_decides_who_applies_the_weight(is_applied_by_trainer, factor, base):
     kind = type('Explicit', (base,), {'trainer_applies_weight': is_applied_by_trainer})
     torch.manual_seed(0)
-    criterion = eval('kind(loss_weight=0.5)', {'__name__': module, 'kind': kind})
+    criterion = kind(loss_weight=0.5)
     assert criterion.loss_weight == 0.5
     assert criterion(*pair()) == factor * seeded_loss()(*pair())
 
@@ -353,7 +341,7 @@ def test_argument_that_is_applied_does_not_warn(options):
 
 def test_bundled_backbone_warns_if_layers_or_a_state_select_another_recipe():
     with pytest.warns(UserWarning, match="ignores backbone='bundled'.*recipe='antialiased'"):
-        pointwise = seeded_loss(backbone='bundled', layers=[2, 3])
+        pointwise = seeded_loss(backbone='bundled', recipe='pointwise')
     resumed = seeded_loss(backbone='bundled')
     resumed.load_state_dict(pointwise.state_dict())
     (message,) = warnings_of(resumed, pair())

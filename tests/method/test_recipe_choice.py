@@ -19,10 +19,12 @@ SAVED = (None, A, B, T, P, 'custom')
         ({'num_channels': 1}, (A, A, B, T, P, A)),
         ({'num_channels': 4}, (T, T, T, T, P, T)),
         ({'backbone': 'resnet18'}, (A, A, B, A, A, A)),
-        ({'backbone': 'resnet18', 'has_layers': True}, (B,) * 6),
-        ({'has_layers': True}, (P,) * 6),
+        ({'backbone': 'resnet18', 'deepest_layer': 2}, (A, A, B, A, A, A)),
+        ({'deepest_layer': 3}, (A, A, B, T, P, A)),
+        ({'deepest_layer': 4}, (A, A, B, A, P, A)),
+        ({'deepest_layer': 4, 'num_channels': 4}, (P,) * 6),
         ({'start': 'bundled'}, (P,) * 6),
-        ({'recipe': T, 'has_layers': True}, (T,) * 6),
+        ({'recipe': T, 'deepest_layer': 1}, (T,) * 6),
         ({'recipe': 'custom'}, ('custom',) * 6),
     ],
 )
@@ -41,17 +43,6 @@ def test_load_in_place_keeps_the_saved_recipe_or_warns(tmp_path):
     assert_same(step(default, *pair(seed=1)), step(old, *pair(seed=1)))
     with pytest.warns(UserWarning, match="recipe='backbone'"):
         explicit(*pair())
-
-
-@pytest.mark.parametrize(
-    ('arguments', 'count'),
-    [({}, 0), ({'fidelity_weight': 5}, 1), ({'excess_weight': 20}, 1), ({'excess_weight': 20, 'recipe': A}, 0)],
-)
-def test_weight_without_a_recipe_is_logged_once(arguments, count, host_log):
-    criterion = seeded_loss(**arguments)
-    for _ in range(2):
-        criterion(*pair())
-    assert (criterion.recipe, sum("recipe='backbone'" in line for line in host_log)) == (A, count)
 
 
 @pytest.mark.parametrize('recipe', RECIPES)

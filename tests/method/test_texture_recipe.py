@@ -86,7 +86,7 @@ def test_loss_matches_the_reference(shape, steps, fidelity, reduction):
         ({'recipe': 'backbone', 'layers': [1]}, 'backbone'),
         ({'lr': 1e-4, 'num_channels': 4}, 'texture'),
         ({'recipe': 'texture', 'layers': [1]}, 'texture'),
-        ({'layers': [1, 2]}, 'pointwise'),
+        ({'layers': [1, 2]}, 'antialiased'),
         ({'start': 'bundled'}, 'pointwise'),
     ],
 )

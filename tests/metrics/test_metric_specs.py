@@ -88,13 +88,6 @@ def test_backbone_rejects_small_frames(function):
         function(image, image, random_weights=True)
 
 
-def test_metric_context_keeps_its_earlier_name():
-    from dlvr_plugin.metrics import MetricContext
-    from dlvr_plugin.metrics.spec import How
-
-    assert How is MetricContext
-
-
 @pytest.mark.parametrize('weights', [LPIPS_WEIGHTS, DISTS_WEIGHTS, RAFT_WEIGHTS])
 def test_building_a_network_leaves_all_random_generators_alone(weights, monkeypatch):
     monkeypatch.setattr(torch.cuda, 'device_count', lambda: 2)

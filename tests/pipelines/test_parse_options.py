@@ -199,7 +199,7 @@ import torch.distributed
 
 from dlvr_plugin.pipelines.parse import parse_options
 
-dlvr_plugin.host.apply()  # as the commands do
+dlvr_plugin.basicsr_integration.apply_patches()  # as the commands do
 
 opt, _ = parse_options(sys.argv[1], argv=sys.argv[2:])
 pathlib.Path(sys.argv[1], f"seed_{opt['rank']}_{opt['world_size']}").write_text(str(opt['manual_seed']))

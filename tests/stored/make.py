@@ -136,7 +136,7 @@ def make_all(is_first: bool) -> None:
         return
     model = 'experiments/run/models/net_g_2.pth'
     run('restore', 'lq/a', '--model', model, '-o', 'restored', '--segment', '2',
-        killed_in='restoration.restore_journal.RestoreJournal.mark_done')  # fmt: skip
+        killed_in='tools.restoration.journal.RestoreJournal.mark_done')  # fmt: skip
     run('sweep', 'run', 'sweep.yml')
     run('survey', 'make', 'evaluation', '--pairs', 'ours:other', '--frames', '1', '--participants', '2', '--practice',
         '0', '--out', 'study')  # fmt: skip

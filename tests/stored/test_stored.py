@@ -1,7 +1,6 @@
 """Backward compatibility tests: files created by earlier releases with ``make.py`` can still be loaded and resumed."""
 
 import json
-import math
 import os
 import re
 import tarfile
@@ -17,9 +16,6 @@ from dlvr_plugin import train
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.filesystem.outputs import MANIFEST
-from dlvr_plugin.evaluation.json_text import format_json
-from dlvr_plugin.tools.report.evaluation_folder import write_evaluation
-from dlvr_plugin.tools.report.evaluation_tables import format_csv, format_markdown
 from dlvr_plugin.tools.scoring.evaluation_file import read_evaluation
 from dlvr_plugin.tools.sweep.cases import make_plan
 from dlvr_plugin.tools.sweep.measure_run import measure_run
@@ -78,38 +74,34 @@ def test_old_evaluation_results_can_be_loaded_and_reproduced(release):
     after = json.loads(Path('evaluation/metrics.json').read_text())['methods']
     for method, found in before.items():
         assert after[method]['mean'] == pytest.approx(found['mean'], abs=1e-5)  # tOF version 3 rounds differently
-    assert not list(Path('evaluation').glob('*_kept*'))
-
-
-@pytest.mark.parametrize('release', ['0.2.0'], indirect=True)
-def test_table_with_an_old_note_is_recognized_but_an_edited_one_is_kept(release):
-    note = 'frames without any difference, which the means leave out'
-    evaluation = json.loads(Path('evaluation/metrics.json').read_text())
-    evaluation['methods']['ours']['clips']['a']['frames']['ssim'][0] = math.inf
-    evaluation['protocol']['not_measured'] = 'VMAF (weights or a program are missing; dlvr evaluate says which)'
-    Path('evaluation/metrics.json').write_bytes(format_json(evaluation).encode())
-    table = re.sub('(?<=is infinite for )[^:]+', note, format_markdown(evaluation))
-    assert note in table
-    Path('evaluation/table.md').write_bytes(table.encode())
-    Path('evaluation/metrics.csv').write_bytes(format_csv(evaluation).encode())
-    Path('evaluation/table.tex').write_text('edited')
-    write_evaluation(Path('evaluation'), read_evaluation('evaluation'))
-    assert {path.name for path in Path('evaluation').glob('*_kept*')} == {'table_kept.tex'}
-    assert not re.search('leave out|says which', Path('evaluation/table.md').read_text(encoding='utf-8'))
+    assert bool(list(Path('evaluation').glob('*_kept*'))) <= (release in RELEASES[:3])  # they had no manifest
 
 
 def test_old_units_are_read_with_their_current_wording(release):
     assert read_evaluation('evaluation')['metrics']['tof']['unit'] == 'pixels per frame'
 
 
-def test_legacy_checkpoint_loads_and_restore_job_resumes(release):
+def test_checkpoint_restores_and_interrupted_job_resumes_or_is_left_alone(release, host_log):
     first_frame = Path('.restored.restoring/frames') / CLIP[0]
     if release != '0.1.0':  # 0.1.0 had no restore command
         cv2.imwrite(str(first_frame), np.zeros((64, 96, 3), np.uint8))
-    model = 'experiments/run/models/net_g_2.pth'
-    assert main(['restore', 'lq/a', '--model', model, '-o', 'restored', '--segment', '2']) == 0
+    words = ['restore', 'lq/a', '--model', 'experiments/run/models/net_g_2.pth', '-o', 'restored', '--segment', '2']
+    is_resumed = release in RELEASES[8:]  # the plans of 0.9 and 0.10 are those of 0.11
+    if release != '0.1.0' and not is_resumed:
+        assert (main(words), first_frame.exists()) == (1, True)
+        assert 'start again' in host_log[-1]
+        words.append('--force')
+    assert main(words) == 0
     assert sorted(os.listdir('restored')) == CLIP
-    assert cv2.imread(f'restored/{CLIP[0]}').any() == (release == '0.1.0')
+    assert cv2.imread(f'restored/{CLIP[0]}').any() != is_resumed
+
+
+@pytest.mark.parametrize('release', ['0.11.0'], indirect=True)
+@pytest.mark.parametrize('weights', ['phone', 'dlvr_plugin/inference/bundled/phone.safetensors'])
+def test_run_that_started_from_a_removed_model_resumes(release, weights):
+    Path('run.yml').write_text(Path('run.yml').read_text().replace('zeros.pth', weights))
+    assert train.main(['-opt', 'run.yml', '--auto_resume', '--force_yml', 'train:total_iter=3']) == 0
+    assert Path('experiments/run/training_states/3.state').exists()
 
 
 @pytest.mark.parametrize('release', RELEASES[1:], indirect=True)

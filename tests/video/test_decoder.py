@@ -9,10 +9,10 @@ import numpy as np
 import pytest
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.tools.restoration.sources import VideoSource
 from dlvr_plugin.video.color import rgb_to_yuv, yuv_to_rgb
 from dlvr_plugin.video.probe import probe_video
 from dlvr_plugin.video.reader import count_decodable_frames, count_frames, read_frames, read_video
+from dlvr_plugin.video.source import VideoSource
 from tests.video.ffmpeg_videos import MATRICES, SIZE, ffmpeg, make_video, pictures, read_by_ffmpeg
 
 WEIGHTS = {'smpte170m': (0.299, 0.114), 'bt709': (0.2126, 0.0722), 'bt2020nc': (0.2627, 0.0593)}
@@ -167,20 +167,6 @@ def test_reading_can_start_at_any_frame(tmp_path, name, codec, copy):
         assert all(np.array_equal(a.rgb, b.rgb) for a, b in zip(rest, whole[index:], strict=True))
     part = list(read_frames(path, start=whole[3].pts, end=whole[8].pts))
     assert [frame.pts for frame in part] == [frame.pts for frame in whole[3:8]]
-
-
-def test_legacy_timestamps_are_reproduced_for_resumed_jobs(tmp_path):
-    path = make_video(tmp_path / 'a.avi', pictures(14), codec=X264)
-    with av.open(str(path)) as container:
-        given = [frame.pts for frame in container.decode(video=0)]
-    expected = given[:1]
-    for pts in given[1:]:
-        expected.append(max(pts, expected[-1] + 1))
-    source = VideoSource(path)
-    assert [frame.pts for frame in source.read()] == list(range(14)) != expected
-    assert source.take_old_times()
-    assert source.info.start == expected[0]
-    assert [frame.pts for frame in source.read(expected[5])] == expected[5:]
 
 
 @pytest.mark.parametrize('name', ['a.mp4', 'a.mov', 'a.mkv', 'a.webm', 'a.avi', 'a.gif'])

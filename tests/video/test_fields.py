@@ -14,8 +14,8 @@ import pytest
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.tools.restoration.output import VideoOptions, VideoSegments
-from dlvr_plugin.tools.restoration.sources import TimedImage, VideoSource
 from dlvr_plugin.video import reader
+from dlvr_plugin.video.source import TimedImage, VideoSource
 from tests.cli.restore_files import write_model
 from tests.video.ffmpeg_videos import ffmpeg
 from tests.video.field_videos import FILM, FLAGGED, LOSSLESS, NTSC, film, pull_down, soft_telecine, weave, write

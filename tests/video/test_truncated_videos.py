@@ -14,10 +14,10 @@ from dlvr_plugin.data import ClipTestDataset
 from dlvr_plugin.data.preparation.build import prepare_store
 from dlvr_plugin.data.preparation.integrity import check_store
 from dlvr_plugin.data.preparation.items import Processing
-from dlvr_plugin.tools.restoration.sources import VideoSource
 from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
 from dlvr_plugin.video import probe
 from dlvr_plugin.video.reader import count_decodable_frames, count_frames, read_video
+from dlvr_plugin.video.source import VideoSource
 from tests.helpers import write_video
 from tests.video.ffmpeg_videos import ffmpeg
 

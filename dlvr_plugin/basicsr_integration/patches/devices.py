@@ -9,8 +9,9 @@ from torch import nn
 from torch.nn.parallel import DistributedDataParallel
 from torch.utils.data import DataLoader
 
-from dlvr_plugin.basicsr_integration.patch import Function, patches, replace_everywhere
+from dlvr_plugin.basicsr_integration.patch import patches, replace_everywhere
 from dlvr_plugin.core.basicsr_api import from_basicsr, get_logger
+from dlvr_plugin.core.wrappers import Function
 
 RealESRGANModel = from_basicsr('models.realesrgan_model', 'RealESRGANModel')
 RealESRNetModel = from_basicsr('models.realesrnet_model', 'RealESRNetModel')

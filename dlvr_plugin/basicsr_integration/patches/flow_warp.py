@@ -5,8 +5,9 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from dlvr_plugin.basicsr_integration.patch import Function, patches, replace_everywhere
+from dlvr_plugin.basicsr_integration.patch import patches, replace_everywhere
 from dlvr_plugin.core.basicsr_api import from_basicsr
+from dlvr_plugin.core.wrappers import Function
 
 
 @patches(

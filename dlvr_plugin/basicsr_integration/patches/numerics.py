@@ -6,9 +6,10 @@ import torch
 from basicsr.models.base_model import BaseModel
 from torch import Tensor
 
-from dlvr_plugin.basicsr_integration.patch import Function, Patch, patches
+from dlvr_plugin.basicsr_integration.patch import Patch, patches
 from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.versions import autocast_disabled
+from dlvr_plugin.core.wrappers import Function
 from dlvr_plugin.ops.deform_conv import modulated_deform_conv
 from dlvr_plugin.ops.offset_warning import warn_of_large_offset
 

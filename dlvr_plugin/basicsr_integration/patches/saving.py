@@ -11,9 +11,10 @@ from basicsr.utils.dist_util import master_only
 from torch import nn
 
 from dlvr_plugin.archs.basicvsrpp import match_alignment
-from dlvr_plugin.basicsr_integration.patch import Function, Patch, patches
+from dlvr_plugin.basicsr_integration.patch import Patch, patches
 from dlvr_plugin.basicsr_integration.patches.loss_states import additions_to_state
 from dlvr_plugin.core.errors import CheckpointError
+from dlvr_plugin.core.wrappers import Function
 from dlvr_plugin.run_checks.loaded_tensors import record_load
 from dlvr_plugin.weights.checkpoint import read_checkpoint, write_checkpoint
 from dlvr_plugin.weights.description import DESCRIPTION, describe_network, name_checkpoint

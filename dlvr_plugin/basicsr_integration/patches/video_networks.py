@@ -7,8 +7,9 @@ from typing import Any
 from torch import Tensor, nn
 
 from dlvr_plugin.archs import basicvsrpp
-from dlvr_plugin.basicsr_integration.patch import Function, Patch, patches
+from dlvr_plugin.basicsr_integration.patch import Patch, patches
 from dlvr_plugin.core.versions import autocast_disabled
+from dlvr_plugin.core.wrappers import Function
 from dlvr_plugin.ops.deform_conv import modulated_deform_conv
 
 

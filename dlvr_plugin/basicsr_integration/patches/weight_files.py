@@ -11,8 +11,9 @@ import torchvision
 from basicsr.utils import get_root_logger
 from torch import nn
 
-from dlvr_plugin.basicsr_integration.patch import Function, patches
+from dlvr_plugin.basicsr_integration.patch import patches
 from dlvr_plugin.core.basicsr_api import from_basicsr
+from dlvr_plugin.core.wrappers import Function
 from dlvr_plugin.weights.checkpoint import read_checkpoint
 from dlvr_plugin.weights.foreign_names import with_basicsr_names
 from dlvr_plugin.weights.pretrained import NamedWeights, load_weights, read_file, read_published

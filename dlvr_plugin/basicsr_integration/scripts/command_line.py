@@ -14,7 +14,6 @@ from typing import Any
 import yaml
 
 from dlvr_plugin.basicsr_integration.scripts.plugin_options import uses_plugin
-from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.requirements import explain_missing_package
 from dlvr_plugin.core.run_devices import gpus_of_run
 from dlvr_plugin.options.given_options import GivenOptions
@@ -141,12 +140,6 @@ def read_num_gpu(argv: Sequence[str]) -> object:
             forced = [content.get('num_gpu', '~')] if isinstance(content, dict) else []
         return yaml.safe_load(str(forced[-1])) if forced else None
     return None
-
-
-def report_option_problems(argv: Sequence[str], failure: BaseException | None = None) -> None:
-    """Log the result of ``describe_option_problems``."""
-    if problems := describe_option_problems(argv, failure):
-        get_logger().error(f'The options may have caused the error above. {problems}')
 
 
 def describe_option_problems(argv: Sequence[str], failure: BaseException | None = None) -> str:

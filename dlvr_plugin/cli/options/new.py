@@ -20,7 +20,7 @@ from dlvr_plugin.options.arguments import input_path
 if TYPE_CHECKING:
     from torch import nn
 
-    from dlvr_plugin.tools.scaffold.option_files import Clips
+    from dlvr_plugin.tools.scaffold.dataset_sections import Clips
 
 
 def add_parser(commands: Any) -> None:
@@ -86,8 +86,6 @@ def add_parser(commands: Any) -> None:
         metavar='MODEL',
         help='pretrained model to fine-tune instead of training from scratch: a checkpoint, or a name from dlvr models',
     )
-    # Abbreviations keep working, and this one would be ambiguous with --method.
-    parser.add_argument('--m', dest='finetune', type=Path, help=argparse.SUPPRESS)
     parser.add_argument(
         '--method',
         choices=get_args(TrainingMethod),
@@ -111,8 +109,9 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.core.filesystem.files import free_name, write_atomic
     from dlvr_plugin.core.filesystem.outputs import check_output
     from dlvr_plugin.core.project_root import project_root
+    from dlvr_plugin.tools.scaffold.dataset_sections import Clips
     from dlvr_plugin.tools.scaffold.next_steps import list_commands
-    from dlvr_plugin.tools.scaffold.option_files import Clips, check_new, make_texts, write_texts
+    from dlvr_plugin.tools.scaffold.option_files import check_new, make_texts, write_texts
     from dlvr_plugin.tools.scaffold.schema_export import is_json_schema, write_json_schema
     from dlvr_plugin.tools.scaffold.time_budget import fit_hours
 
@@ -163,7 +162,8 @@ def suggest_command(gt: Path, lq: Path | None) -> str:
     """Return the command that generates option files for prepared datasets. Raise UserError if it would fail."""
     from dlvr_plugin.clips.dataset_origin import check_ground_truth
     from dlvr_plugin.core.filesystem.files import free_name
-    from dlvr_plugin.tools.scaffold.option_files import Clips, make_texts
+    from dlvr_plugin.tools.scaffold.dataset_sections import Clips
+    from dlvr_plugin.tools.scaffold.option_files import make_texts
 
     folder, scale = free_name(Path('my_options'), ''), 4 if lq is None else _scale_of(gt, lq)
     _check_scale(scale)

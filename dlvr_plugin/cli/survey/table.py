@@ -23,7 +23,7 @@ def add_parser(commands: Any) -> None:
 
 def run(args: argparse.Namespace) -> None:
     """Print the result tables and save them to the output folder."""
-    from dlvr_plugin.core.filesystem.outputs import has_manifest, write_outputs
+    from dlvr_plugin.core.filesystem.outputs import write_outputs
     from dlvr_plugin.tools.report.figure_style import save_figure
     from dlvr_plugin.tools.survey.answers import AnswerStore
     from dlvr_plugin.tools.survey.preference_figure import draw_preferences
@@ -42,7 +42,6 @@ def run(args: argparse.Namespace) -> None:
         'table.tex': format_latex(store.study, tally),
         'answers.csv': format_csv(store.study, answers),
     }
-    is_older = args.out is None and not has_manifest(out)
-    write_outputs({out / name: text.encode() for name, text in texts.items()}, keep_aside=is_older)
-    save_figure(draw_preferences(tally), out / 'preferences', keep_aside=is_older)
+    write_outputs({out / name: text.encode() for name, text in texts.items()})
+    save_figure(draw_preferences(tally), out / 'preferences')
     LOG.info(f'Wrote table.md, table.tex, answers.csv, preferences.png and preferences.pdf to {out}.')

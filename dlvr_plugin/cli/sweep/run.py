@@ -80,7 +80,6 @@ def run(args: argparse.Namespace) -> int:
     from dlvr_plugin.tools.sweep.cases import make_plan
     from dlvr_plugin.tools.sweep.check_plan import check_plan
     from dlvr_plugin.tools.sweep.cluster import ClusterJobs
-    from dlvr_plugin.tools.sweep.kept_settings import with_color
     from dlvr_plugin.tools.sweep.live_table import LiveTable
     from dlvr_plugin.tools.sweep.recorded_runs import join_recorded
     from dlvr_plugin.tools.sweep.run_process import RunProcess
@@ -120,7 +119,7 @@ def run(args: argparse.Namespace) -> int:
         _reuse(sweep, chosen, others)
         for _, each in chosen:
             if each.trains:
-                write_option_file(sweep.option_file(each), with_color(each.options))
+                write_option_file(sweep.option_file(each), each.options)
         share = partial(slot_environment, num_slots=num_slots, gpus=gpus)
         start = jobs.starter(sweep, share) if jobs else lambda case, run, at: RunProcess(sweep, case, run, share(at))
         table = LiveTable(sweep, sys.stdout)

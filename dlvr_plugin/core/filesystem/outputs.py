@@ -33,11 +33,6 @@ def is_own_output(path: Path) -> bool:
     return entry in manifest.read_text(encoding='utf-8', errors='replace').splitlines()
 
 
-def has_manifest(folder: Path) -> bool:
-    """Return True if a folder has an output manifest. Versions up to 0.3 did not write manifests."""
-    return (folder / MANIFEST).exists()
-
-
 def check_output(
     path: Path, proof: Proof = is_own_output, *, force: bool = True, inputs: Iterable[Path | None] = ()
 ) -> None:
@@ -105,7 +100,7 @@ def write_outputs(
         proof: An additional predicate that recognizes the command's previous output by its content.
         listed: Record files without an embedded checksum in the manifest. Pass False if ``proof`` is sufficient.
         keep_aside: Rename a conflicting file to ``NAME_kept`` instead of raising an error. Use this only for default
-            paths in folders that the program manages, where outputs of older versions may have no checksum.
+            paths in folders that the program manages.
         sync: Flush the files to disk.
 
     Raises:
@@ -136,7 +131,7 @@ def move_aside(path: Path) -> None:
     """Rename a file that must not be overwritten to an unused name that ends in ``_kept``, and log a warning."""
     rename(path, kept := free_name(path, '_kept'))
     get_logger().warning(
-        f'Renamed {path} to {kept} because it was edited or was created by another version of this program.'
+        f'Renamed {path} to {kept} because it was edited or is not recognized as output of this program.'
     )
 
 

@@ -27,7 +27,7 @@ from dlvr_plugin.clips.dataset_origin import (
 )
 from dlvr_plugin.clips.images import write_image
 from dlvr_plugin.clips.own_outputs import skip_restored
-from dlvr_plugin.clips.store_writer import StoreWriter, adopt_begun, check_replaceable, has_ascii_names, read_warnings
+from dlvr_plugin.clips.store_writer import StoreWriter, check_replaceable, has_ascii_names, read_warnings
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.files import atomic_folder, partial_path, write_atomic
 from dlvr_plugin.core.filesystem.outputs import check_not_input
@@ -36,9 +36,10 @@ from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.workers import load_items
 from dlvr_plugin.data.degradations import Degradation
 from dlvr_plugin.data.preparation.demo_clips import DEMO_CLIPS, load_photograph, render_clip
-from dlvr_plugin.data.preparation.frame_sources import ClipFrames, SourceEnd, VideoFrames, find_source
-from dlvr_plugin.data.preparation.items import Processing
+from dlvr_plugin.data.preparation.frame_sources import ClipFrames, VideoFrames, find_source
+from dlvr_plugin.data.preparation.items import Processing, SourceEnd
 from dlvr_plugin.data.preparation.source_files import SourceFiles, compare_source
+from dlvr_plugin.stored.datasets import upgrade_unfinished
 
 
 def prepare_store(
@@ -85,7 +86,7 @@ def prepare_store(
     description = describe_store(root, target, processing, **selection)
     gt = named_like or (root if processing.degradation else None)
     origin = {GROUND_TRUTH: describe_ground_truth(gt, target)} if gt else {}
-    adopt_begun(target)
+    upgrade_unfinished(target, partial_path(target))
     if StoreWriter.goes_on(target, description):
         named_like = partial_path(target)
     if without is None:
@@ -170,7 +171,7 @@ def describe_store(root: Path, target: Path, processing: Processing, **selection
     source = relative_path(root, target.resolve().parent)
     made: dict[str, Any] = json.loads(json.dumps(asdict(processing)))
     options = ((made.get('degradation') or {}).get('degradation') or {}).get('options') or {}
-    if options.get('shake', False) is None:  # omitted if unused, so that datasets of version 0.3 still match
+    if options.get('shake', False) is None:  # omitted if unused, as in the stored descriptions
         del options['shake']
     return {'source': source, **made, **chosen}
 

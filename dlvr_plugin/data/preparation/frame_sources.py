@@ -27,7 +27,6 @@ from dlvr_plugin.data.preparation.items import (
     safe_name,
     unique_names,
 )
-from dlvr_plugin.data.preparation.items import SourceEnd as SourceEnd
 from dlvr_plugin.data.preparation.video_source import SceneChoice, VideoFrames
 from dlvr_plugin.video.reading import VideoReading
 
@@ -168,7 +167,7 @@ def find_source(
         min_frames: Minimum scene length for videos. See ``split_scenes``.
         allow_cut_videos: Accept truncated videos, which have fewer frames than their header specifies.
         lossy: Allow lossy conversion of images to 8-bit RGB.
-        in_ascii: Restrict clip names to ASCII, for compatibility with older versions.
+        in_ascii: Restrict clip names to ASCII, to match an existing dataset.
         seconds_per_minute: For videos, the length of the clip to extract from each minute. None uses all frames.
         without: Files and folders under ``root`` to ignore.
         **reading: For videos, the fields of ``VideoReading``.
@@ -222,8 +221,7 @@ def choose_scenes(
     videos: Mapping[str, Path], clips: Sequence[str], exclude_clips: Sequence[str], root: Path, *, are_split: bool
 ) -> dict[Path, SceneChoice]:
     """Resolve the requested video and scene names into a mapping from video paths to selected scenes."""
-    by_name = {safe_name(name, in_ascii=True): video for name, video in videos.items()}  # as older versions named them
-    by_name |= {safe_name(name): video for name, video in videos.items()} | dict(videos)
+    by_name = {safe_name(name): video for name, video in videos.items()} | dict(videos)
 
     def find(name: str) -> tuple[Path, int | None]:
         if name in by_name:

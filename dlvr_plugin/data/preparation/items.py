@@ -23,7 +23,7 @@ def safe_name(name: str, *, in_ascii: bool = False) -> str:
     """Sanitize a clip name for use in LMDB keys and meta files, where spaces and dots act as delimiters.
 
     Unicode letters, digits and path separators are preserved. With ``in_ascii=True``, non-ASCII characters and path
-    separators are also replaced, for compatibility with older versions.
+    separators are also replaced.
 
     >>> safe_name('my clip.v2'), safe_name('Поездка на море'), safe_name('00001/0002')
     ('my_clip_v2', 'Поездка_на_море', '00001/0002')

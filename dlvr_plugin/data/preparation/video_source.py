@@ -25,7 +25,7 @@ from dlvr_plugin.video.reader import split_scenes
 from dlvr_plugin.video.reading import VideoReading
 from dlvr_plugin.video.source import VideoSource, open_source
 
-# Version 0.9 found more cuts, and so gave the frames other keys. A video that it has not finished starts over.
+# Names the way in which cuts are found. A video that was begun in another way has other keys, and starts over.
 _ALIGNED = '+aligned'
 
 

@@ -116,7 +116,7 @@ class SelfTrainingLoss(nn.Module):
         names = self.learner.state_dict()
         own = {name: saved[name] for name in names if name in saved}
         missing_keys.extend(prefix + name for name in names if name not in own)
-        # A subclass may have parameters and buffers of its own. Checkpoints of 0.4 do not contain them.
+        # A subclass may have parameters and buffers of its own, which a state is allowed to lack.
         others = {key: value for key, value in state_dict.items() if key.removeprefix(prefix) not in own}
         super()._load_from_state_dict(others, prefix, local_metadata, strict, [], unexpected_keys, error_msgs)
         if own:

@@ -1,8 +1,8 @@
 """The record of the recipe in a saved state, and the description of the arguments that shaped a state.
 
 The name is part of the state dict's metadata. Safetensors and distributed checkpoints discard that, so the name is also
-a tensor. The two recipes of release 0.5 omit the tensor, because ``torch.distributed.checkpoint`` rejects a checkpoint
-in which a key is missing. A state without any name therefore has one of these two, and T's first kernel shows which.
+a tensor. The texture and pointwise recipes have no such tensor: their stored states lack it, and
+``torch.distributed.checkpoint`` rejects a checkpoint in which a key is missing. T's first kernel tells these two apart.
 """
 
 from collections.abc import Mapping

@@ -12,6 +12,7 @@ from dlvr_plugin.method._tensors.weighted_mean import weighted_mean
 from dlvr_plugin.method.paper.loss_network import JointPass, LossNetwork
 from dlvr_plugin.method.paper.sequence_loss import cross_entropies
 from dlvr_plugin.method.recipes.random_shift import ShiftByStep
+from dlvr_plugin.stored.pickles import upgrade_learner
 
 BETAS = (0.9, 0.99)
 """The decay rates of Adam's moments in the option files of the paper's method."""
@@ -54,7 +55,8 @@ class SelfTrainingT(nn.Module):
             if isinstance(norm, nn.BatchNorm3d) and not keeps_statistics:
                 norm.track_running_stats = False
                 norm.running_mean = norm.running_var = norm.num_batches_tracked = None
-        size = sum(each.numel() for each in self._trained())
+        self._sizes = self._trained_sizes()  # the layout of the moments
+        size = sum(self._sizes.values())
         self.register_buffer('exp_avg', torch.zeros(size))
         self.register_buffer('exp_avg_sq', torch.zeros(size))
         self.register_buffer('steps', torch.zeros((), dtype=torch.int64))
@@ -64,16 +66,23 @@ class SelfTrainingT(nn.Module):
         self._shift = ShiftByStep()
 
     def __setstate__(self, state: dict[str, object]) -> None:
-        super().__setstate__({'is_shared': True, **state, '_shift': ShiftByStep()})  # 0.4 pickled neither
+        super().__setstate__({**upgrade_learner(state), '_shift': ShiftByStep()})
 
     def _trained(self) -> list[Tensor]:
         return [each for each in self.net_t.parameters() if each.requires_grad]
 
+    def _trained_sizes(self) -> dict[str, int]:
+        return {name: each.numel() for name, each in self.net_t.named_parameters() if each.requires_grad}
+
     def follow_network(self) -> None:
-        """Restart the optimizer if the caller has added, removed or frozen parameters of T."""
-        if (size := sum(each.numel() for each in self._trained())) != len(self.exp_avg):
-            self.exp_avg, self.exp_avg_sq = self.exp_avg.new_zeros(size), self.exp_avg.new_zeros(size)
-            self.steps, self.is_synchronized = torch.zeros_like(self.steps), False
+        """Adapt the moments if the caller has added, removed or frozen parameters of T. The others keep theirs."""
+        old, new = self._sizes, self._trained_sizes()
+        if not new or list(new.items()) == list(old.items()):
+            return
+        for moment in ('exp_avg', 'exp_avg_sq'):
+            known = dict(zip(old.items(), (flat := getattr(self, moment)).split(list(old.values())), strict=True))
+            setattr(self, moment, torch.cat([known.get(each, flat.new_zeros(each[1])) for each in new.items()]))
+        self._sizes, self.is_synchronized = new, False
 
     @property
     def is_untrained(self) -> bool:
@@ -100,7 +109,8 @@ class SelfTrainingT(nn.Module):
         """
         real, fake = cross_entropies(joint.real_logits, joint.fake_logits, mask)
         self.last_logits = joint.real_logits.detach(), joint.fake_logits.detach(), mask
-        parameters = self._trained()
+        if not (parameters := self._trained()):  # the caller has frozen T
+            return
         found = torch.autograd.grad(real + fake, parameters, retain_graph=retain_graph, allow_unused=True)
         parts = (torch.zeros_like(x) if each is None else each for x, each in zip(parameters, found, strict=True))
         # One vector needs the fewest kernels, and its parts have the strides that fused Adam requires.

@@ -11,6 +11,7 @@ from typing import Annotated, Literal, NamedTuple, cast, get_args
 import torch
 from torch import Tensor, nn
 
+from dlvr_plugin.core.choices import COLOR_INIT_SCALE
 from dlvr_plugin.core.declarations import CHANNELS, FREE, NOT_EMPTY, NOT_NEGATIVE, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.method._tensors.layout import safe_layout
@@ -150,7 +151,7 @@ class LossNetT(LossNetwork):
         num_feat_classifier: Channels = 256,
         negative_slope: Annotated[float, NOT_NEGATIVE] = 0.1,
         norm: Norm = 'batch',
-        color_init_scale: Annotated[float, NOT_NEGATIVE, FREE] = 0.2,
+        color_init_scale: Annotated[float, NOT_NEGATIVE, FREE] = COLOR_INIT_SCALE,
     ) -> None:
         check_arguments(LossNetT, locals())
         super().__init__()

@@ -71,7 +71,7 @@ ANTIALIASED = replace(
         'fidelity': replace(FIDELITY, function=coarse_error, schedule=coarse_scale),
         'grid': replace(GRID, function=local_grid_penalty),
         'alias': Term(function=alias_penalty, weight='alias_weight', arguments=GRID.arguments),
-        'excess': EXCESS,  # off by default, but released option files set its weight without naming a recipe
+        'excess': EXCESS,  # its weight is 0 by default
     },
 )
 

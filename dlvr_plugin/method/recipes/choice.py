@@ -2,7 +2,8 @@
 
 from typing import NamedTuple
 
-from dlvr_plugin.method.recipes.builtin import ANTIALIASED, BACKBONE, POINTWISE, RECIPES, default_recipe
+from dlvr_plugin.method.recipes.builtin import ANTIALIASED, POINTWISE, RECIPES, TEXTURE, default_recipe
+from dlvr_plugin.method.recipes.recipe import Recipe
 
 
 class RecipeArguments(NamedTuple):
@@ -10,7 +11,7 @@ class RecipeArguments(NamedTuple):
 
     recipe: str | None = None
     backbone: str = 'bundled'
-    has_layers: bool = False
+    deepest_layer: int = 0  # in ``layers``, or 0 if that is not set
     start: str = 'random'
     num_channels: int = 3
 
@@ -23,10 +24,14 @@ def choose_recipe(arguments: RecipeArguments, saved: str | None = None) -> str:
     has_backbone = arguments.backbone != 'bundled'
     if arguments.recipe is not None:
         return arguments.recipe
-    # These two arguments are older than the default recipe, and keep their meaning.
-    if arguments.has_layers or (arguments.start == 'bundled' and not has_backbone):
-        return (BACKBONE if has_backbone else POINTWISE).name
+    if arguments.start == 'bundled' and not has_backbone:
+        return POINTWISE.name
     found = RECIPES.get(saved or '')
-    if found and found.accepts(arguments.num_channels) and (found.has_backbone or not has_backbone):
+    if found and _fits(found, arguments) and (found.has_backbone or not has_backbone):
         return found.name
-    return (ANTIALIASED if has_backbone else default_recipe(arguments.num_channels)).name
+    default = ANTIALIASED if has_backbone else default_recipe(arguments.num_channels)
+    return (POINTWISE if default is TEXTURE and not _fits(default, arguments) else default).name
+
+
+def _fits(recipe: Recipe, arguments: RecipeArguments) -> bool:
+    return recipe.accepts(arguments.num_channels) and arguments.deepest_layer <= max(recipe.layers)

@@ -17,12 +17,6 @@ DEFAULT_MODEL = 'footage_sharp'
 """The name of the bundled model that is used by default."""
 DEFAULT_X2_MODEL = 'footage_x2'
 """The model that replaces the default if the output is at most twice as large as the input."""
-SMOOTH_MODEL = 'footage'
-"""The default model of version 0.4."""
-PREVIOUS_DEFAULT = 'phone'
-"""The default model of versions 0.2 and 0.3."""
-EARLIER_MODELS = {'phone': 'phone_edsr', 'photographs': 'photographs_edsr'}
-"""Maps a bundled model name to the current name of the model that it referred to in version 0.2."""
 
 
 def bundled_models(folder: Path = RESTORERS_FOLDER) -> dict[str, Path]:
@@ -33,7 +27,7 @@ def bundled_models(folder: Path = RESTORERS_FOLDER) -> dict[str, Path]:
 def is_steady_by_default(name: str) -> bool:
     """Return True if ``dlvr restore`` removes the flicker of a model unless ``--no-steady`` is passed."""
     is_real_esrgan = is_downloadable(name) and NAMED_MODELS[name].option_path is None
-    return name in (DEFAULT_MODEL, DEFAULT_X2_MODEL, SMOOTH_MODEL) or is_real_esrgan
+    return name in (DEFAULT_MODEL, DEFAULT_X2_MODEL, 'footage') or is_real_esrgan
 
 
 def find_model(name: str = DEFAULT_MODEL, folder: Path = RESTORERS_FOLDER, *, flag: str = '--model') -> Path:

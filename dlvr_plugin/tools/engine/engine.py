@@ -69,7 +69,9 @@ class EngineOptions:
     tile: Annotated[int, NOT_NEGATIVE] = 0  # tile size in input pixels, including the overlap; 0 for no tiling
     tile_overlap: Annotated[int, NOT_NEGATIVE] = 32  # pixels that a tile extends past the center of a seam
     tile_bits: Literal[8, 16] = 16  # bit depth at which the tiled frames of a whole-clip network wait
-    has_old_tiles: bool = False  # reproduce version 0.8, with tiles of the full size and chunks in float32
+    has_full_tiles: bool = (
+        False  # do not shrink the tiles to fit the frame evenly, for networks that reject other sizes
+    )
     # Weight of the restored frame when it is blended with the bicubically upscaled input.
     strength: Annotated[float, Range(minimum=0, maximum=1)] = 1.0
     # Strength of the flicker removal for single-image networks (see ``steady_step``); 0 disables it.
@@ -184,7 +186,7 @@ class Engine:
         overlap = self.options.tile_overlap
         tiles = self.tiles(size, self.options.tile, overlap)
         size = self.spec.padded(size[0]), self.spec.padded(size[1])
-        if self.way == 'chunks' and (self.options.window or (tiles and not self.options.has_old_tiles)):
+        if self.way == 'chunks' and (self.options.window or (tiles and not self.options.has_full_tiles)):
             return self._windows(tiles, blending_weights(tiles, size, overlap, self.scale) if tiles else [])
         make = partial(self._plain_restorer, is_tile=bool(tiles))
         restorer = Tiled(make, tiles, size=size, overlap=overlap, scale=self.scale) if tiles else make()
@@ -201,7 +203,7 @@ class Engine:
             return []
         alignment = math.lcm(ALIGNMENT, self.spec.multiple)
         side = max(-(-side // alignment) * alignment, self.spec.padded(1))
-        tiles = tiles_of(size, side, overlap, alignment, balanced=not self.options.has_old_tiles)
+        tiles = tiles_of(size, side, overlap, alignment, balanced=not self.options.has_full_tiles)
         is_too_small = min(min(tile.size) for tile in tiles) < self.spec.padded(1)
         return tiles_of(size, side, overlap, alignment) if is_too_small else tiles
 

@@ -15,7 +15,7 @@ from dlvr_plugin.inference.strategies import ScenePart, SceneRestorer
 from dlvr_plugin.tools.engine.tiling import Tile
 
 WINDOW_FRAMES, FADED_FRAMES = 16, 4
-"""The defaults of ``dlvr restore``, chosen with scripts/benchmarks/quality/window_lengths.py."""
+"""The defaults of ``dlvr restore``, chosen by their PSNR and flicker on the validation clips."""
 
 
 class FadingWindows(SceneRestorer):

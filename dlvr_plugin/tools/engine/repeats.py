@@ -26,9 +26,8 @@ class _Hold(NamedTuple):
     latest: Tensor  # the last repeat, or the frame itself
     step: float  # the change from the previous input frame to ``frame``
     num_noisy: int  # repeats that were not identical to their previous frame
-    # The states of version 0.5 do not have the following fields.
-    drawing: Tensor | None = None  # the last new drawing before ``frame``, or the first frame of the scene
-    was_held: bool = True  # whether that drawing stayed unchanged until ``frame`` replaced it
+    drawing: Tensor | None  # the last new drawing before ``frame``, or the first frame of the scene
+    was_held: bool  # whether that drawing stayed unchanged until ``frame`` replaced it
 
 
 class SkipRepeats(SceneRestorer):
@@ -80,7 +79,7 @@ class SkipRepeats(SceneRestorer):
         return [*saved, hold._replace(result=next(same, hold.result))._asdict()]
 
     def load_state(self, saved: SavedState) -> None:
-        """Load a saved state. The states of version 0.4 have no held frame."""
+        """Load the result of ``save_state``."""
         self._hold = _Hold(**saved[-1]) if saved and isinstance(saved[-1], dict) else None
         self._restorer.load_state(saved if self._hold is None else saved[:-1])
 

@@ -3,17 +3,18 @@
 from pathlib import Path
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.filesystem.outputs import check_output, has_manifest, write_outputs
+from dlvr_plugin.core.filesystem.outputs import check_output, write_outputs
 from dlvr_plugin.evaluation.json_text import format_json
+from dlvr_plugin.stored.results import predates_manifests
 from dlvr_plugin.tools.report.evaluation_tables import format_csv, format_latex, format_markdown
-from dlvr_plugin.tools.scoring.evaluation_file import FILE_NAME, Evaluation, read_evaluation, update_wording
+from dlvr_plugin.tools.scoring.evaluation_file import FILE_NAME, Evaluation, read_evaluation
 
 _FORMATS = {'metrics.csv': format_csv, 'table.md': format_markdown, 'table.tex': format_latex, FILE_NAME: format_json}
 
 
 def check_folder(folder: Path) -> None:
     """Raise FileExistsError if writing results to ``folder`` would overwrite a user's file or a modified output."""
-    if not _unlisted_files(folder):
+    if not _is_unlisted(folder):
         for name in _FORMATS:
             check_output(folder / name)
 
@@ -25,31 +26,13 @@ def write_evaluation(folder: Path, evaluation: Evaluation) -> None:
         FileExistsError: If an existing output file was not created by dlvr or has been edited.
         OSError: If a file cannot be written.
     """
-    older = _unlisted_files(folder)
-    write_outputs(
-        _contents(folder, evaluation),
-        proof=lambda path: update_wording(path.read_bytes().decode(errors='replace')).encode() == older.get(path),
-        keep_aside=bool(older),
-    )
+    contents = {folder / name: form(evaluation).encode() for name, form in _FORMATS.items()}
+    write_outputs(contents, keep_aside=_is_unlisted(folder))
 
 
-def _contents(folder: Path, evaluation: Evaluation) -> dict[Path, bytes]:
-    return {folder / name: form(evaluation).encode() for name, form in _FORMATS.items()}
-
-
-def _unlisted_files(folder: Path) -> dict[Path, bytes]:
-    """Regenerate the output files of a legacy evaluation folder in memory from its ``metrics.json``.
-
-    Older versions, such as 0.3, did not write a manifest listing their output files. Comparing the regenerated contents
-    with the files on disk shows which files are unmodified and safe to overwrite.
-
-    Returns:
-        A dict mapping each path to its expected contents. Empty if the folder has a manifest or if ``metrics.json``
-        is missing or invalid.
-    """
-    if has_manifest(folder) or not (folder / FILE_NAME).is_file():
-        return {}
+def _is_unlisted(folder: Path) -> bool:
+    """Return True for an evaluation whose files no manifest lists. They may have been edited, so they are kept."""
     try:
-        return _contents(folder, read_evaluation(folder))
+        return predates_manifests(folder) and bool(read_evaluation(folder))
     except DataError:
-        return {}
+        return False

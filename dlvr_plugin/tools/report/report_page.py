@@ -153,9 +153,6 @@ def _frames_of_report(out: Path) -> Proof:
     """Return a predicate that tests whether a path is a frame image saved by a previous report in ``out``."""
     files = list(foreign_files(out / _FRAMES, lambda _: False))
     own = {path for path in files if is_own_output(path) or (path.name == MANIFEST and is_plain_file(path))}
-    if not own and _is_report(out / _PAGE):  # versions up to 0.3 recorded their frames only in the page
-        urls = re.findall(rf'"({_FRAMES}/[\w./-]+)"'.encode(), (out / _PAGE).read_bytes())
-        own = {path for url in urls if is_plain_file(path := out / url.decode())}
     return own.__contains__
 
 

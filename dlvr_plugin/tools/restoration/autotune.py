@@ -27,7 +27,7 @@ from dlvr_plugin.tools.restoration.job import VideoRestoration
 from dlvr_plugin.tools.restoration.journal import RestoreJournal
 from dlvr_plugin.tools.restoration.main_memory import tiling_bytes
 from dlvr_plugin.tools.restoration.scan import Scan
-from dlvr_plugin.tools.restoration.sources import FrameSource
+from dlvr_plugin.video.source import FrameSource
 
 _ALWAYS_WHOLE = 2**16  # frames with up to this many pixels are never tiled automatically
 _PROBE = 128  # size of the crop that is used to measure memory per pixel

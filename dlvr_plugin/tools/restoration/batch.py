@@ -11,8 +11,9 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from dlvr_plugin.archs import NetworkSpec
+from dlvr_plugin.clips.own_outputs import Mark, read_mark
 from dlvr_plugin.core.basicsr_api import get_logger
-from dlvr_plugin.core.choices import Kind
+from dlvr_plugin.core.choices import VIDEO_SUFFIXES, Kind
 from dlvr_plugin.core.errors import DataError, InvalidValueError, NonFiniteOutputError, UserError
 from dlvr_plugin.core.platforms import FileInUseError, keep_freed_memory
 from dlvr_plugin.core.system import is_out_of_memory
@@ -24,22 +25,18 @@ from dlvr_plugin.tools.restoration.discovery import find_sources
 from dlvr_plugin.tools.restoration.job import (
     RestoreOptions,
     VideoRestoration,
-    load_bundled,
     parameters_of,
     suited_model,
-    without_windows,
 )
 from dlvr_plugin.tools.restoration.journal import RestoreJournal
-from dlvr_plugin.tools.restoration.old_jobs import as_started, earlier_model_file, earlier_versions, looks_restored
 from dlvr_plugin.tools.restoration.output import choose_container
 from dlvr_plugin.tools.restoration.output_checks import check_targets
 from dlvr_plugin.tools.restoration.output_paths import OutputPaths
 from dlvr_plugin.tools.restoration.pipeline import restore_video
 from dlvr_plugin.tools.restoration.preview import PAGE, write_preview
-from dlvr_plugin.tools.restoration.provenance import Mark, mark_of, read_mark
+from dlvr_plugin.tools.restoration.provenance import mark_of
 from dlvr_plugin.tools.restoration.scan import Position
-from dlvr_plugin.tools.restoration.sources import FrameSource
-from dlvr_plugin.video.reader import VIDEO_SUFFIXES
+from dlvr_plugin.video.source import FrameSource
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -78,7 +75,6 @@ def restore(request: RestoreRequest) -> int:
     keep_freed_memory(any_size=True)
     problems: list[Exception] = []
     with _loaded(request) as (model, options):
-        earlier = earlier_model_file(request.model) if request.blend is None else None
         sources = find_sources(request.inputs, **request.reading, on_problem=problems.append)
         is_one = len(request.inputs) == 1 and [each.path for each in sources] == [Path(request.inputs[0]).absolute()]
         jobs = _make_jobs(request, sources, options, model, is_one=is_one)
@@ -88,7 +84,7 @@ def restore(request: RestoreRequest) -> int:
             RestoreJournal(job.targets.first).remove_remains()
         if not is_one and jobs:
             jobs = without_results(jobs, model)
-            jobs = without_finished(jobs, model, problems.append, earlier) if request.preview is None else jobs
+            jobs = without_finished(jobs, model, problems.append) if request.preview is None else jobs
         if len(problems) == 1 and not jobs:
             raise problems[0]
         for problem in problems:
@@ -96,7 +92,7 @@ def restore(request: RestoreRequest) -> int:
         for job in jobs:
             try:
                 with _explaining_failures(job, request):
-                    sys.stdout.write(_run_job(job, model, earlier, request))
+                    sys.stdout.write(_run_job(job, model, request))
             except (UserError, FileExistsError, FileInUseError, PermissionError) as problem:
                 if len(jobs) == 1 and not problems:
                     raise
@@ -124,7 +120,8 @@ def _loaded(request: RestoreRequest) -> Iterator[tuple[LoadedModel, RestoreOptio
     if isinstance(net := model.generator.net, OnnxNetwork) and net.fixed_size and options.tile is None:
         options = replace(options, tile=0)  # smaller tiles would be padded back to the graph's size
     if not ((spec := model.generator.spec) and spec.takes == 'clip' and spec.step is None):
-        options = without_windows(options)  # they have no effect, and must not change the tags of the outputs
+        # The windows have no effect, so they must not change the tags of the outputs.
+        options = replace(options, engine=replace(options.engine, window=0, fade=0))
     if request.blend is None:
         yield model, options
         return
@@ -179,11 +176,11 @@ def _ending(options: RestoreOptions, factor: float) -> str:
     return '_restored' if factor == 1 else f'_x{factor:g}'
 
 
-def _run_job(job: VideoRestoration, model: LoadedModel, earlier: Path | None, request: RestoreRequest) -> str:
+def _run_job(job: VideoRestoration, model: LoadedModel, request: RestoreRequest) -> str:
     """Restore or preview one input, and return a summary."""
     model = suited_model(job, model)
     if request.preview is None:
-        return restore_video(*as_started(job, model, earlier), devices=request.devices, share=request.share)
+        return restore_video(job, model, devices=request.devices, share=request.share)
     strength = '' if job.options.engine.strength == 1 else f', strength {job.options.engine.strength:g}'
     write = partial(request.write_page, title=f'{job.source.path.name} before and after ({model.file.stem}{strength})')
     frames = write_preview(
@@ -249,15 +246,14 @@ def without_results(jobs: Sequence[VideoRestoration], model: LoadedModel) -> lis
         if target is not None and target.resolve() != job.source.path.resolve()
     }
     marks = [read_mark(job.source.path) for job in jobs]
-    is_first_pass = None not in marks and {mark.options for mark in marks if mark is not None}.isdisjoint(
-        _mark_of(each, model).options for each in (jobs[0], _in_chunks(jobs[0]))
-    )
+    wanted = _mark_of(jobs[0], model).options
+    is_first_pass = all(mark is not None and mark.options != wanted for mark in marks)
     left = []
     for job, mark in zip(jobs, marks, strict=True):
         path = job.source.path.resolve()
         owner = owners.get(path)
-        if owner is not None and (mark is not None or looks_restored(path, owner, model)):
-            effect = ', so --force can replace it' if owner.replaces and mark is not None else ''
+        if owner is not None and mark is not None:
+            effect = ', so --force can replace it' if owner.replaces else ''
             sys.stdout.write(
                 f'{job.source.path}: treated as an earlier result of {owner.source.path.name} instead of an input'
                 f'{effect}.\n'
@@ -272,16 +268,11 @@ def without_results(jobs: Sequence[VideoRestoration], model: LoadedModel) -> lis
 
 
 def without_finished(
-    jobs: Sequence[VideoRestoration],
-    model: LoadedModel,
-    on_problem: Callable[[DataError], None],
-    earlier: Path | None = None,
+    jobs: Sequence[VideoRestoration], model: LoadedModel, on_problem: Callable[[DataError], None]
 ) -> list[VideoRestoration]:
     """Filter out jobs that are already complete or would overwrite another file, and return the remaining jobs.
 
-    A message is printed for each completed job, and ``on_problem`` receives the error for each conflict. ``earlier`` is
-    the bundled model's checkpoint from a previous release. Its outputs also count as complete, unless ``job.replaces``
-    is True.
+    A message is printed for each completed job, and ``on_problem`` receives the error for each conflict.
     """
     inputs, left, taken = {job.source.path.resolve() for job in jobs}, [], dict[Path, Path]()
     for job in jobs:
@@ -296,8 +287,8 @@ def without_finished(
             )
         elif not found or (RestoreJournal(first).exists() and inputs.isdisjoint(each.resolve() for each in found)):
             left.append(job)
-        elif done := _why_done(job, model) or _why_done_earlier(job, model, earlier):
-            sys.stdout.write(f'{first}: {done}\n')
+        elif {read_mark(target) for target in job.targets if target is not None} == {_mark_of(job, model)}:
+            sys.stdout.write(f'{first}: already done.\n')
         elif (replaceable := _is_replaceable(job, found, inputs)) and job.replaces:
             left.append(job)
         else:
@@ -323,35 +314,3 @@ def _is_replaceable(job: VideoRestoration, existing: Sequence[Path], inputs: set
 
 def _mark_of(job: VideoRestoration, model: LoadedModel) -> Mark:
     return mark_of(parameters_of(job, suited_model(job, model)), job.without if job.targets.video is not None else ())
-
-
-def _in_chunks(job: VideoRestoration) -> VideoRestoration:
-    return replace(job, options=without_windows(job.options))
-
-
-def _marks_of_results(job: VideoRestoration) -> set[Mark | None]:
-    return {read_mark(target) for target in job.targets if target is not None}
-
-
-def _why_done_earlier(job: VideoRestoration, model: LoadedModel, earlier: Path | None) -> str:
-    """Like ``_why_done``, for the models that earlier releases used. ``--force`` replaces their results."""
-    if job.options.engine.window and not job.replaces and _marks_of_results(job) == {_mark_of(_in_chunks(job), model)}:
-        return 'skipped, because it was restored in chunks of 30 frames. Use --force to restore it with fading windows.'
-    for old_job, file in [] if job.replaces else earlier_versions(job, earlier):
-        if _marks_of_results(job) == {_mark_of(old_job, load_bundled(file))}:
-            current = suited_model(job, model).file.stem
-            return f'skipped, because it was restored with {file.stem}. Use --force to restore it with {current}.'
-    return ''
-
-
-def _why_done(job: VideoRestoration, model: LoadedModel) -> str:
-    """Return the reason for skipping a job whose output is already complete, or an empty string if it is not."""
-    marks = _marks_of_results(job)
-    if marks == {_mark_of(job, model)}:
-        return 'already done.'
-    if marks == {None} and not job.replaces and all(looks_restored(each, job, model) for each in job.targets if each):
-        return (
-            'skipped, because its frame size and frame count suggest that an older version of dlvr already restored '
-            'it. Move or rename it to restore the input again.'
-        )
-    return ''

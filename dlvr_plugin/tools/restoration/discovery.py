@@ -15,8 +15,9 @@ from dlvr_plugin.core.choices import VIDEO_SUFFIXES, FieldMode
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import check_name
 from dlvr_plugin.core.names import nearest_beside
-from dlvr_plugin.tools.restoration.sources import FrameSource, ImageSource, VideoSource
+from dlvr_plugin.tools.restoration.sources import ImageSource
 from dlvr_plugin.video.reading import FieldOrder
+from dlvr_plugin.video.source import FrameSource, VideoSource
 
 
 def find_sources(

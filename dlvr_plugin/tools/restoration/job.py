@@ -2,7 +2,7 @@
 
 import hashlib
 import json
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, dataclass, field
 from fractions import Fraction
 from functools import cache
 from pathlib import Path
@@ -15,11 +15,11 @@ from dlvr_plugin.tools.engine.engine import Engine, EngineOptions
 from dlvr_plugin.tools.engine.model_files import LoadedModel, load_model
 from dlvr_plugin.tools.restoration.output import Targets, VideoOptions, size_multiples
 from dlvr_plugin.tools.restoration.scan import Position
-from dlvr_plugin.tools.restoration.sources import FrameSource, VideoSource
+from dlvr_plugin.video.source import FrameSource, VideoSource
 from dlvr_plugin.weights.model_zoo import EDVR_FOLDER
 
-# These are recorded only if they are set, so that jobs of older versions still match.
-_LATER_OPTIONS = ('target_size', 'fp16', 'steady', 'window', 'fade')
+# The tags of finished outputs contain a hash of the parameters, so an option that is off must not change them.
+_OMITTED_IF_OFF = ('target_size', 'fp16', 'steady', 'window', 'fade')
 
 
 class TargetSize(NamedTuple):
@@ -58,11 +58,6 @@ class VideoRestoration:
     has_default_model: bool = False  # the user named no model, so the job may use another bundled one
 
 
-def without_windows(options: RestoreOptions) -> RestoreOptions:
-    """Return the options that the same command had up to version 0.8, which restored whole clips in chunks."""
-    return replace(options, engine=replace(options.engine, window=0, fade=0))
-
-
 def parameters_of(job: VideoRestoration, model: LoadedModel) -> dict[str, Any]:
     """Return the parameters that determine a job's output, as a JSON-compatible dict."""
     section = model.generator.description.get('network')
@@ -76,7 +71,7 @@ def parameters_of(job: VideoRestoration, model: LoadedModel) -> dict[str, Any]:
         for name, value in asdict(job.options.engine).items()
         if 'tile' not in name and name not in ('device', 'runtime')  # these affect only rounding
     }
-    if engine['strength'] == 1:  # older versions did not record it
+    if engine['strength'] == 1:
         del engine['strength']
     values = {
         **given,
@@ -89,10 +84,10 @@ def parameters_of(job: VideoRestoration, model: LoadedModel) -> dict[str, Any]:
         'frames_result': job.targets.frames,
     }
     if isinstance(job.source, VideoSource) and job.source.field_order is not None:
-        values['deinterlace'] = job.source.field_order  # only if it applies, so that older jobs still match
+        values['deinterlace'] = job.source.field_order
     if isinstance(job.source, VideoSource) and job.source.field_mode is not None:
         values['field_mode'] = job.source.field_mode
-    values = {name: value for name, value in values.items() if value or name not in _LATER_OPTIONS}
+    values = {name: value for name, value in values.items() if value or name not in _OMITTED_IF_OFF}
     plain: dict[str, Any] = json.loads(json.dumps(values, default=str))
     return plain
 

@@ -23,12 +23,13 @@ from dlvr_plugin.core.filesystem.regular_files import read_json, read_regular, r
 from dlvr_plugin.core.filesystem.removal import is_temporary, remove_own
 from dlvr_plugin.core.platforms import IS_WINDOWS, relative_path
 from dlvr_plugin.inference.strategies import SavedState
+from dlvr_plugin.stored.results import upgrade_plan
 from dlvr_plugin.tools.engine.engine import Runtime
 from dlvr_plugin.tools.restoration.scan import PartOfScan, Scan
 from dlvr_plugin.tools.restoration.segments import Segment
 
 ENDING = '.restoring'
-PLAN, _FORMAT, _SCAN, _FINISHING = 'plan.json', 1, 'scan.json', 'finishing'
+PLAN, _FORMAT, _SCAN, _FINISHING = 'plan.json', 2, 'scan.json', 'finishing'
 _NAMES = {  # how error messages refer to parameters whose name is not also a flag
     'model': 'the model',
     'network': 'the network',
@@ -59,11 +60,8 @@ class Plan(Scan):
     segments: list[Segment]  # the units in which frames are restored and saved
     tile: int  # tile size in input pixels, 0 for no tiling
     tile_overlap: int
-    has_old_times: bool = True  # whether ``times`` were computed by an older version, whose plans omit this field
-    # Plans up to version 0.3 keep odd --outscale sizes and a fixed HDR peak, so that all their segments match.
-    has_old_output: bool = True
-    has_old_tiles: bool = True  # see ``EngineOptions``; saved hidden states depend on the layout
-    colors: str | None = None  # see ``VideoSegments.colors``; None without a video, and up to version 0.4
+    has_full_tiles: bool  # see ``EngineOptions``; saved hidden states depend on the layout
+    colors: str | None = None  # see ``VideoSegments.colors``; None without a video
     runtime: Runtime = 'auto'  # the backend that started the job, because backends round differently
 
     @property
@@ -120,6 +118,7 @@ class RestoreJournal:
         path = self.folder / PLAN
         content = read_json(path)
         try:
+            upgrade_plan(content)
             if content.pop('format') != _FORMAT:
                 raise ValueError('the file was written by an incompatible version of dlvr')
             segments = [Segment(*map(int, each)) for each in content.pop('segments')]
@@ -185,7 +184,7 @@ class RestoreJournal:
     def count_reused(self) -> int:
         """Return the number of frames in the finished segments that repeat the previous result."""
         counts = (read_text(path, most_bytes=2**10) for path in self.folder.glob('*.done'))
-        return sum(int(count) for count in counts if count.isdecimal())  # empty up to version 0.4
+        return sum(int(count) for count in counts if count.isdecimal())
 
     def state_after(self, number: int) -> Path:
         """Return the path of the file that stores the recurrent hidden state at the end of segment ``number``."""

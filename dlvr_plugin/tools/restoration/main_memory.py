@@ -32,6 +32,6 @@ def tiling_bytes(engine: Engine, scan: Scan) -> int:
         longest = max(end - begin for begin, end in pairwise(scan.scenes))
         frames = min(options.window or options.chunk_frames + options.chunk_overlap, longest)
     per_pixel = 3 * options.tile_bits / 8
-    if options.has_old_tiles and (tiles := engine.tiles(scan.size, options.tile, options.tile_overlap)):
+    if options.has_full_tiles and (tiles := engine.tiles(scan.size, options.tile, options.tile_overlap)):
         per_pixel = 12 * sum(math.prod(tile.size) for tile in tiles) / math.prod(scan.size)
     return int(math.prod(scan.size) * engine.scale**2 * (_RESTORED_FRAME + frames * per_pixel))

@@ -25,12 +25,10 @@ from dlvr_plugin.tools.restoration.journal import Plan, RestoreJournal
 from dlvr_plugin.tools.restoration.output_checks import check_targets, earlier_frames
 from dlvr_plugin.tools.restoration.provenance import mark_of
 from dlvr_plugin.tools.restoration.segments import Segment
-from dlvr_plugin.tools.restoration.sources import FrameSource
 from dlvr_plugin.tools.video_writing.concat import Cut, check_container, join_segments
 from dlvr_plugin.tools.video_writing.encoder import (
     SEGMENT_SUFFIX,
     Encoding,
-    Quality,
     VideoCodec,
     VideoWriter,
     choose_encoding,
@@ -38,9 +36,10 @@ from dlvr_plugin.tools.video_writing.encoder import (
     describe_losses,
     info_for_encoding,
 )
-from dlvr_plugin.tools.video_writing.encoder_settings import SHORT_NAMES, find_encoder
+from dlvr_plugin.tools.video_writing.encoder_settings import SHORT_NAMES, Quality, find_encoder
 from dlvr_plugin.tools.video_writing.trial import find_colors
 from dlvr_plugin.video.probe import VideoInfo
+from dlvr_plugin.video.source import FrameSource
 
 WRITABLE = ('.mp4', '.mkv', '.mov')
 """The container formats that are supported for output videos."""
@@ -111,12 +110,9 @@ class VideoSegments:
         """The matrix and the range of the encoded frames, such as 'bt709 limited'."""
         return f'{self.info.matrix} {"full" if self.info.is_full_range else "limited"}'
 
-    def keep_colors(self, colors: str | None) -> bool:
-        """Use the ``colors`` of a resumed job, or None for those of version 0.4. Return True if they are different."""
-        chosen, self.info = self.info, self._unconverted
-        if colors is not None:
-            self.info = replace(chosen, matrix=colors.split()[0], is_full_range=colors.endswith('full'))
-        return self.info.color_numbers != chosen.color_numbers
+    def keep_colors(self, colors: str) -> None:
+        """Use the ``colors`` with which a job was started, so that all of its segments match."""
+        self.info = replace(self.info, matrix=colors.split()[0], is_full_range=colors.endswith('full'))
 
     def write(self, path: Path, image: np.ndarray, pts: int, duration: int, *, is_last: bool = False) -> None:
         """Append an RGB frame (H, W, 3) to the segment at ``path``. Set ``is_last`` for the video's final frame."""

@@ -39,7 +39,6 @@ from dlvr_plugin.tools.restoration.job import (
 )
 from dlvr_plugin.tools.restoration.journal import OvertakenError, Plan, RestoreJournal, differing, take_over
 from dlvr_plugin.tools.restoration.main_memory import HUGE_FRAME, output_bytes
-from dlvr_plugin.tools.restoration.old_jobs import read_as_planned
 from dlvr_plugin.tools.restoration.output import Results, VideoSegments
 from dlvr_plugin.tools.restoration.output_checks import check_targets
 from dlvr_plugin.tools.restoration.progress import frame_progress, memory_taken, tell_size_and_time
@@ -81,18 +80,11 @@ def restore_video(job: VideoRestoration, model: LoadedModel, *, devices: Sequenc
     reserved = output_bytes(size, video.encoding if video else None)
     engine.options = replace(engine.options, tile_bits=16 if video and video.needs_16_bits else job.options.frame_bits)
 
-    # Plan, or load the plan of an interrupted job. Earlier versions did not round the size.
+    # Plan, or load the plan of an interrupted job.
     with _planned(job, model, engine, journal, colors=video.colors if video else None, reserved=reserved) as plan:
-        engine.options = replace(engine.options, has_old_tiles=plan.has_old_tiles)
-        unrounded = result_size(input_size, engine, job.options, source=job.source)
-        if read_as_planned(job.source, plan) or (plan.has_old_output and size != unrounded):
-            size, video = unrounded, _video(job, unrounded)
-        if video is not None and video.keep_colors(plan.colors):
-            get_logger().warning(
-                f'{job.targets.video}: this job was started with {video.colors}-range colors, which the output may not '
-                f'signal, so players can show them wrongly. To start over with verified colors, delete '
-                f'{journal.folder}.'
-            )
+        engine.options = replace(engine.options, has_full_tiles=plan.has_full_tiles)
+        if video is not None and plan.colors is not None:
+            video.keep_colors(plan.colors)
 
         # Run.
         bits = job.options.frame_bits
@@ -328,16 +320,13 @@ def _make_plan(
     )
     if engine.way == 'chunks' and not options.engine.window:
         unless_rejected(measure_chunks, engine, source, scan)
-    needs_full_tiles = bool(options.tile) and not accepts_tiles(engine, source, scan, tile, overlap)
     return Plan(
         **vars(scan),
         parameters=parameters,
         segments=segments,
         tile=tile,
         tile_overlap=overlap,
-        has_old_times=False,
-        has_old_output=False,
-        has_old_tiles=options.engine.has_old_tiles or needs_full_tiles,
+        has_full_tiles=bool(options.tile) and not accepts_tiles(engine, source, scan, tile, overlap),
         runtime=choose_runtime(engine, source, scan) if options.engine.runtime == 'auto' else options.engine.runtime,
     )
 

@@ -14,14 +14,14 @@ import cv2
 import numpy as np
 from torch import Tensor
 
-from dlvr_plugin.clips.folder_contents import PREVIEW_MARK, PREVIEW_PAGE, is_preview
+from dlvr_plugin.clips.clip_folders import PREVIEW_MARK, PREVIEW_PAGE, is_preview
 from dlvr_plugin.clips.images import LABEL_HEIGHT, draw_label, line_up
 from dlvr_plugin.clips.png_metadata import write_png
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.outputs import check_not_input
-from dlvr_plugin.core.filesystem.removal import Proof, foreign_files, is_plain_file, is_temporary, remove_own
+from dlvr_plugin.core.filesystem.removal import Proof, foreign_files, is_temporary, remove_own
 from dlvr_plugin.core.filesystem.stamps import has_stamp
 from dlvr_plugin.inference.strategies import ScenePart
 from dlvr_plugin.tools.engine.engine import Engine, EngineOptions, resize, to_image, to_tensor
@@ -39,8 +39,8 @@ from dlvr_plugin.tools.restoration.job import RestoreOptions, as_displayed, log_
 from dlvr_plugin.tools.restoration.output import Targets, VideoSegments
 from dlvr_plugin.tools.restoration.progress import frame_progress, tell_size_and_time
 from dlvr_plugin.tools.restoration.scan import Position, Scan, find_scenes, parts_of
-from dlvr_plugin.tools.restoration.sources import FrameSource, TimedImage
 from dlvr_plugin.tools.video_writing.encoder_settings import find_encoder
+from dlvr_plugin.video.source import FrameSource, TimedImage
 
 MARK, PAGE = PREVIEW_MARK, PREVIEW_PAGE
 _DETAIL = 'detail.png'
@@ -293,15 +293,10 @@ def _check_folder(folder: Path, source: FrameSource) -> Proof:
     Returns:
         A predicate that is True for files left by a previous preview, which are safe to delete.
     """
-    page = folder / PAGE
-    # Versions up to 0.3 did not stamp the images, but they wrote the page after them.
-    written = page.stat().st_mtime if is_preview(folder) else -math.inf
-    is_old = not any(map(has_stamp, folder.glob('*.png')))
 
     def is_own(path: Path) -> bool:
-        is_named = _OWN_NAME.fullmatch(path.name) is not None and is_plain_file(path)
-        is_dated = is_named and (is_old or path == page) and path.stat().st_mtime <= written
-        return is_temporary(path) or is_dated or (is_named and has_stamp(path))
+        is_page = path == folder / PAGE and is_preview(folder)
+        return is_temporary(path) or is_page or (_OWN_NAME.fullmatch(path.name) is not None and has_stamp(path))
 
     check_not_input(folder, [source.path])
     if next(foreign_files(folder, is_own), None) is not None:

@@ -9,8 +9,7 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from dlvr_plugin.clips.own_outputs import Mark as Mark
-from dlvr_plugin.clips.own_outputs import read_mark as read_mark
+from dlvr_plugin.clips.own_outputs import Mark
 
 _INPUT_KEYS = ('input', 'time_base')
 _OUTPUT_KEYS = ('video_result', 'frames_result')

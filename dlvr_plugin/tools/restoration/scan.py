@@ -12,9 +12,9 @@ import numpy as np
 
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.inference.strategies import ScenePart
-from dlvr_plugin.tools.restoration.sources import FrameSource, TimedImage
 from dlvr_plugin.tools.restoration.threads import made_ahead
 from dlvr_plugin.video.reader import split_scenes
+from dlvr_plugin.video.source import FrameSource, TimedImage
 
 _READ_AHEAD = 8
 _PART_SECONDS = 30.0  # interval at which scan progress is saved

@@ -26,8 +26,8 @@ from dlvr_plugin.tools.restoration.main_memory import HUGE_FRAME
 from dlvr_plugin.tools.restoration.output import Results
 from dlvr_plugin.tools.restoration.scan import parts_of
 from dlvr_plugin.tools.restoration.segments import Segment
-from dlvr_plugin.tools.restoration.sources import FrameSource, TimedImage
 from dlvr_plugin.tools.restoration.threads import done_behind, made_ahead
+from dlvr_plugin.video.source import FrameSource, TimedImage
 
 _STATE = '.state'
 

@@ -16,9 +16,7 @@ from dlvr_plugin.clips.png_metadata import read_profile
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import MOST_BYTES_OF_IMAGE, check_name, hash_file, read_regular
-from dlvr_plugin.video.source import FrameSource as FrameSource
-from dlvr_plugin.video.source import TimedImage as TimedImage
-from dlvr_plugin.video.source import VideoSource as VideoSource
+from dlvr_plugin.video.source import FrameSource, TimedImage
 
 
 class ImageSource(FrameSource):

@@ -20,11 +20,6 @@ LOSS_ITERS = 3000
 """The recommended length of a run with the learned loss."""
 _FEWEST_ITERS = 500  # the shortest runs in the results
 _FEWEST_BASICVSR_ITERS = 200  # its reconstruction layers adapt to the learned loss sooner
-_BUNDLED_INPUTS: dict[str, tuple[AnyDegradationType, RealisticPreset]] = {
-    'footage': ('realistic', 'web'),
-    'phone': ('realistic', 'phone'),
-    'photographs': ('BI', 'real_esrgan'),
-}
 _INPUTS_BY_NAME: dict[str, tuple[AnyDegradationType, RealisticPreset]] = {
     'realesr': ('realistic', 'real_esrgan'),
     'realbasicvsr': ('realistic', 'real_basicvsr'),
@@ -36,9 +31,9 @@ _INPUTS_BY_NAME: dict[str, tuple[AnyDegradationType, RealisticPreset]] = {
 def known_degradation(weights: Path) -> tuple[AnyDegradationType, RealisticPreset] | None:
     """Return the degradation and preset that suit a model with a known file name, or None for other models."""
     if weights in bundled_models().values():
-        return _BUNDLED_INPUTS[weights.stem.partition('_')[0]]
+        return 'realistic', 'web'
     if weights.parent in (FINETUNED_FOLDER, EDVR_FOLDER):
-        return _BUNDLED_INPUTS['photographs']
+        return 'BI', 'real_esrgan'
     if weights.parent == OVD_FOLDER:
         return 'motion_blur', 'real_esrgan'
     return next((each for pattern, each in _INPUTS_BY_NAME.items() if re.match(pattern, weights.name.lower())), None)

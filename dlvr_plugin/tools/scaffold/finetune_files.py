@@ -14,14 +14,8 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.inference.loading import LoadedGenerator
 from dlvr_plugin.run_checks.starting_point import is_gan_model
 from dlvr_plugin.tools.scaffold.advice import GAN_LR, LOSS_ITERS, has_separate_recurrence, is_stateless_ovd
-from dlvr_plugin.tools.scaffold.dataset_sections import VALIDATION_FRAMES, quoted_path
-from dlvr_plugin.tools.scaffold.option_files import (
-    Clips,
-    fill_in,
-    fill_in_for_images,
-    fill_in_learned_loss,
-    values_of_clips,
-)
+from dlvr_plugin.tools.scaffold.dataset_sections import VALIDATION_FRAMES, Clips, quoted_path, values_of_clips
+from dlvr_plugin.tools.scaffold.option_files import fill_in, fill_in_for_images, fill_in_learned_loss
 from dlvr_plugin.weights.checkpoint import read_checkpoint
 from dlvr_plugin.weights.description import with_free_center
 from dlvr_plugin.weights.foreign_names import with_basicsr_names

@@ -12,9 +12,7 @@ from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset, TrainingMethod
 from dlvr_plugin.core.filesystem.files import write_atomic
 from dlvr_plugin.run_checks.loss_options import fitting_ema_decay
-from dlvr_plugin.tools.scaffold.dataset_sections import VALIDATION_FRAMES
-from dlvr_plugin.tools.scaffold.dataset_sections import Clips as Clips
-from dlvr_plugin.tools.scaffold.dataset_sections import values_of_clips as values_of_clips
+from dlvr_plugin.tools.scaffold.dataset_sections import VALIDATION_FRAMES, Clips, values_of_clips
 from dlvr_plugin.tools.scaffold.next_steps import uses_basicsr_scripts
 
 _TEMPLATES = files('dlvr_plugin.tools.scaffold') / 'templates'

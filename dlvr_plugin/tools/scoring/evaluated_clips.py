@@ -61,7 +61,7 @@ class EvaluatedClips:
         if is_list_only and not self.clips.list_has_checksums():
             get_root_logger().warning(
                 f'{self.name}: cannot verify that the frames in {self.clips.root} are unchanged since the evaluation, '
-                'because an older version recorded only the frame list. Run dlvr evaluate again to record checksums.'
+                'because it records only the frame list. Run dlvr evaluate again to record checksums.'
             )
 
     @property

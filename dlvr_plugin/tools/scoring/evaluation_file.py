@@ -12,6 +12,7 @@ from dlvr_plugin.core.declarations import Length, Range
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.regular_files import read_json
 from dlvr_plugin.metrics.spec import Direction
+from dlvr_plugin.stored.results import upgrade_evaluation
 from dlvr_plugin.tools.scoring.evaluation_check import read_content
 from dlvr_plugin.video.reading import VideoReading
 
@@ -23,14 +24,6 @@ GROUND_TRUTH = 'GT'
 
 INPUT, ENLARGED_INPUT = 'Input', 'Input (bicubic)'
 """Names of the low-quality input at its original and upscaled size. Reserved if the evaluation has an input."""
-
-_REWORDED = {  # text in the files of versions up to 0.4, and its current wording
-    'pixels a frame': 'pixels per frame',
-    'weights or a program are missing; dlvr evaluate says which': (
-        'missing weights or program; see the log of dlvr evaluate'
-    ),
-    'frames without any difference, which the means leave out': 'identical frames, which are excluded from the means',
-}
 
 
 Count = Annotated[int, Range(minimum=1, maximum=2**31 - 1)]
@@ -157,13 +150,6 @@ def check_method_names(names: Iterable[str]) -> None:
             raise InvalidValueError(f'The name {name} is reserved for the low-quality input. Choose a different name.')
 
 
-def update_wording(text: str) -> str:
-    """Replace stored units and notes with their current wording."""
-    for old, new in _REWORDED.items():
-        text = text.replace(old, new)
-    return text
-
-
 def read_evaluation(folder: str | Path) -> Evaluation:
     """Read the ``metrics.json`` file from an output folder of ``dlvr evaluate --out``.
 
@@ -193,10 +179,7 @@ def read_evaluation(folder: str | Path) -> Evaluation:
     for method in content['methods'].values():
         for entry in (method, *method['clips'].values()):
             entry['mean'] = {name: math.nan if mean is None else mean for name, mean in entry['mean'].items()}
-    for metric in content['metrics'].values():
-        metric['unit'] = update_wording(metric['unit'])
-    if isinstance(note := content['protocol'].get('not_measured'), str):
-        content['protocol']['not_measured'] = update_wording(note)
+    upgrade_evaluation(content)
     return cast(Evaluation, content)
 
 

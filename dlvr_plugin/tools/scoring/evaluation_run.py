@@ -34,7 +34,6 @@ from dlvr_plugin.tools.scoring.evaluation_file import (
     MethodEntry,
     MetricEntry,
     check_method_names,
-    update_wording,
 )
 from dlvr_plugin.tools.scoring.frame_sizes import check_sizes
 from dlvr_plugin.tools.scoring.journal import Journal, digest_of, value_key, versions_of_metric, versions_of_packages
@@ -280,8 +279,7 @@ class EvaluationRun:
         label = spec.label
         if spec.weights and not (network := self.networks[spec.weights.name]).is_published:
             label += ' (random weights)' if network.is_random else ' (weights not published)'
-        unit = update_wording(spec.unit)
-        return {'label': label, 'direction': spec.direction, 'decimals': spec.decimals, 'unit': unit}
+        return {'label': label, 'direction': spec.direction, 'decimals': spec.decimals, 'unit': spec.unit}
 
     def _clip_entry(self, clip: str) -> ClipEntry:
         num_frames = self.reference.clips.num_frames(clip)

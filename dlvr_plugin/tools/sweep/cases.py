@@ -8,18 +8,19 @@ from pathlib import Path
 from typing import Any
 
 from dlvr_plugin.clips.clip_folders import log_once
+from dlvr_plugin.core.choices import COLOR_INIT_SCALE
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.typed_values import as_yaml
 from dlvr_plugin.options.problems import KeyPath, OptionsError
 from dlvr_plugin.options.yaml_reader import Document, read_file
 from dlvr_plugin.tools.scoring.evaluation_file import GROUND_TRUTH
-from dlvr_plugin.tools.sweep.kept_settings import KeptSettings
 from dlvr_plugin.tools.sweep.option_changes import ChangedOptions
 from dlvr_plugin.tools.sweep.slugs import choose_slugs
 from dlvr_plugin.tools.sweep.sweep_file import SweepFile
 from dlvr_plugin.tools.sweep.sweep_folder import FILE_NAME, Case, Measure, Run, Sweep, read_sweep
 
 _LONGEST_NAME = 120
+_COLOR = ('network_t', 'color_init_scale')
 Changes = tuple[KeyPath, KeyPath]
 """An override: the option key to set, or () for a mapping of overrides, and the key of its value in the sweep file."""
 
@@ -72,7 +73,7 @@ class _Planner:
         self._bases: dict[str, Document] = {}
         folder = self._root / 'sweeps' / self._name
         self._recorded = read_sweep(folder) if (folder / FILE_NAME).exists() else None
-        self._kept = KeptSettings(self._recorded)
+        self._color = self._recorded.color_init_scale if self._recorded else COLOR_INIT_SCALE
         self._slugs: dict[str, str] = {}
         self._before: dict[str, Case] = {}
         self._runs: dict[str, PlannedRun] = {}
@@ -83,7 +84,6 @@ class _Planner:
             lpips_weights=measure.get('lpips_weights'),
             lpips_random_weights=lpips_random_weights,
             all_checkpoints=measure.get('checkpoints') == 'all',
-            averaged=True,
         )
 
     def plan(self) -> Plan:
@@ -110,6 +110,7 @@ class _Planner:
             before=tuple(self._before.values()),
             cases=tuple(cases),
             measure=self._measure,
+            color_init_scale=self._color,
         )
         return Plan(self._file, sweep, self._runs)
 
@@ -182,7 +183,6 @@ class _Planner:
         training = ChangedOptions(
             self._base(base, key if self._at(key) else ('base',)), f'{document.name}, {case!r}', folders, seed
         )
-        self._kept.keep_loss_network(case, training)
         for into, at in changes:
             value = self._at(at)
             if into:
@@ -193,8 +193,8 @@ class _Planner:
             if given not in (None, seed, '{seed}'):
                 problem = f'manual_seed: {as_yaml(given)} has no effect. List the seeds under seeds instead.'
                 log_once(str(self._error(at, problem)))
-        self._kept.keep_decay(case, training)
-        self._kept.pin_color(case, training)
+        if training.find(('network_t', 'type')) == 'LossNetT' and training.find(_COLOR) is None:
+            training.set(_COLOR, self._color, document.place(('name',)))
         name = f'{self._name}_{suffix}'
         training.set(('manual_seed',), seed, document.place(('seeds', self._seeds.index(seed))))
         training.set(('name',), name, document.place(('name',)))

@@ -9,7 +9,6 @@ from dlvr_plugin.core.typed_values import plain
 from dlvr_plugin.method.recipes.choice import RecipeArguments, choose_recipe
 from dlvr_plugin.options.given_options import Difference, find_differences
 from dlvr_plugin.options.problems import format_report, value_at
-from dlvr_plugin.tools.sweep.kept_settings import with_color
 from dlvr_plugin.tools.sweep.sweep_folder import FILE_NAME, Run, Sweep, read_sweep
 from dlvr_plugin.weights.training_state import states_in
 
@@ -50,7 +49,7 @@ def join_recorded(sweep: Sweep) -> Sweep:
 
 def changes_of(before: Mapping[str, Any], after: Mapping[str, Any]) -> list[Difference]:
     """Return the differences between two sets of training options that affect the training result."""
-    found = find_differences(*(plain(with_color(each)) for each in (before, after)))
+    found = find_differences(*(plain(each) for each in (before, after)))
     differences = [each for each in found if not _pins_recipe(each, before)]
     return [each for each in differences if each.on_resume.rule != 'free' or _sets_initial_weights(each)]
 
@@ -66,4 +65,4 @@ def _pins_recipe(change: Difference, before: Mapping[str, Any]) -> bool:
     if change.key[-1] != 'recipe' or change.before is not None or loss.get('type') != 'LearnedPerceptualLoss':
         return False
     given = {name: loss[name] for name in RecipeArguments._fields if name in loss}
-    return bool(change.after == choose_recipe(RecipeArguments(**given, has_layers=loss.get('layers') is not None)))
+    return bool(change.after == choose_recipe(RecipeArguments(**given, deepest_layer=max(loss.get('layers') or [0]))))

@@ -9,11 +9,13 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from dlvr_plugin.core.choices import COLOR_INIT_SCALE
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.files import write_atomic
 from dlvr_plugin.core.filesystem.regular_files import read_json
 from dlvr_plugin.core.names import why_not_a_folder
 from dlvr_plugin.evaluation.json_text import format_json
+from dlvr_plugin.stored.results import upgrade_sweep
 from dlvr_plugin.tools.scoring.evaluation_file import FILE_NAME as METRICS_FILE
 
 FILE_NAME = 'sweep.json'
@@ -76,7 +78,7 @@ class Measure:
     lpips_weights: str | None = None  # weights file for the LPIPS backbone; None for the published weights
     lpips_random_weights: bool = False  # use random LPIPS weights, for testing
     all_checkpoints: bool = False  # also evaluate every numbered checkpoint
-    averaged: bool = False  # evaluate the EMA weights; sweeps started with 0.2.0 keep using the non-EMA weights
+    averaged: bool = True  # evaluate the EMA weights
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -90,6 +92,9 @@ class Sweep:
     before: tuple[Case, ...]  # prerequisite runs, in dependency order
     cases: tuple[Case, ...]  # in table order
     measure: Measure  # evaluation settings
+    color_init_scale: float = (
+        COLOR_INIT_SCALE  # the default of ``LossNetT`` when the sweep was created, which all its runs keep
+    )
     retired: tuple[Run, ...] = ()  # runs whose cases have been removed from the sweep file
 
     @property
@@ -158,6 +163,7 @@ def read_sweep(folder: str | Path) -> Sweep:
     if not isinstance(content, dict) or content.get('format') != FORMAT:
         raise DataError(f'{path} has an unsupported format: expected sweep metadata version {FORMAT}.')
     try:
+        upgrade_sweep(content)
         sweep = _from_json(content, path.parents[2])
     except (KeyError, TypeError, ValueError, AttributeError) as error:
         raise DataError(f'{path} is corrupt: {error!r}.') from error
@@ -181,6 +187,7 @@ def write_sweep(sweep: Sweep) -> None:
         'before': [_case_to_json(case) for case in sweep.before],
         'cases': [_case_to_json(case) for case in sweep.cases],
         'measure': vars(sweep.measure),
+        'color_init_scale': sweep.color_init_scale,
         'runs': runs,
     }
     sweep.folder.mkdir(parents=True, exist_ok=True)
@@ -203,7 +210,7 @@ def _from_json(content: Mapping[str, Any], root: Path) -> Sweep:
         return tuple(
             Case(
                 name=str(each['name']),
-                label=str(each['label']) if each.get('label') else None,
+                label=str(each['label']) if each['label'] else None,
                 slug=str(each['slug']),
                 runs={int(seed): runs[name] for seed, name in each['runs'].items()},
             )
@@ -221,5 +228,6 @@ def _from_json(content: Mapping[str, Any], root: Path) -> Sweep:
         before=before,
         cases=cases,
         measure=measure,
+        color_init_scale=float(content['color_init_scale']),
         retired=tuple(run for name, run in runs.items() if name not in named),
     )

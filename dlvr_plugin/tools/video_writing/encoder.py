@@ -20,16 +20,15 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem.files import naming, partial_path
 from dlvr_plugin.core.filesystem.removal import remove_own
 from dlvr_plugin.core.platforms import keeping_priority, rename
-from dlvr_plugin.tools.video_writing.encoder_settings import REPRODUCIBLE_X264 as REPRODUCIBLE_X264
 from dlvr_plugin.tools.video_writing.encoder_settings import (
     SHORT_NAMES,
+    Quality,
     check_quality,
     encoder_options,
     find_encoder,
     is_hardware,
     short_name,
 )
-from dlvr_plugin.tools.video_writing.encoder_settings import Quality as Quality
 from dlvr_plugin.video.color import FrameEncoder
 from dlvr_plugin.video.probe import VideoInfo, error_text, ffmpeg_log_level
 

@@ -29,7 +29,6 @@ if TYPE_CHECKING:
 MUXERS = {'.mp4': 'mp4', '.m4v': 'mp4', '.mov': 'mov', '.mkv': 'matroska', '.webm': 'webm'}
 _FILL = {1: (1, 1), 5: (5, 6), 6: (6, 6), 7: (7, 7), 9: (9, 1)}  # the default primaries and transfer per color matrix
 _UNSPECIFIED = 2
-_PRORES_MATRIX = 24  # the offset of matrix_coefficients in a frame (SMPTE RDD 36)
 _TS_DISCONT = 0x0200  # AVFMT_TS_DISCONT, set for broadcast formats whose timestamps can start anywhere
 _LATE = Fraction(1)  # a file that starts this many seconds after 0 or later has an arbitrary time origin
 _ROUNDING = Fraction(1, 500)  # the tolerance in seconds for containers with millisecond timestamps
@@ -261,14 +260,12 @@ def _video_packets(
     contents: Contents, video: VideoStream, times: _Times, shift: Fraction, most: int | None
 ) -> Iterator[tuple[float, Packet]]:
     info = contents.info
-    ticks, is_prores = round(shift / info.time_base), video.codec_context.codec.canonical_name == 'prores'
+    ticks = round(shift / info.time_base)
     for index, packet in enumerate(chain.from_iterable(_segment_packets(path, most) for path in contents.segments)):
         pts = _pts(packet, info)
         packet.pts, packet.dts, packet.time_base = pts - ticks, times.dts(index) - ticks, info.time_base
         packet.duration = times.duration(pts)
         packet.stream = video
-        if is_prores:  # the segments of a job that version 0.4 started have no color tags in their frame headers
-            memoryview(packet)[_PRORES_MATRIX] = info.color_numbers['colorspace']
         yield float(packet.dts * info.time_base), packet
 
 

@@ -1,7 +1,5 @@
 """Tests for the default models: the artifacts that they must not add, and how ``dlvr restore`` selects them."""
 
-import itertools
-
 import cv2
 import numpy as np
 import pytest
@@ -40,8 +38,8 @@ def fraying(name):
 
 
 @pytest.mark.parametrize(('measure', 'limit'), [(false_color, 0), (mosaic, 2), (fraying, 8.3)])
-def test_default_models_do_not_have_the_artifacts_of_phone(measure, limit):
-    assert max(map(measure, ('footage_sharp', 'footage', 'footage_x2'))) <= limit < measure('phone')
+def test_default_models_do_not_add_artifacts(measure, limit):
+    assert max(map(measure, ('footage_sharp', 'footage', 'footage_x2'))) <= limit
 
 
 @pytest.mark.parametrize('kind', ['clean', 'soft', 'crf23', 'crf30'])
@@ -102,46 +100,8 @@ def test_footage_still_removes_flicker_by_default(tmp_path):
     np.testing.assert_array_equal(run(source, tmp_path / 'b', '--model', 'footage'), expected)
 
 
-@pytest.mark.parametrize(
-    ('earlier', 'flags'),
-    [
-        *itertools.product(['phone', 'phone_edsr'], [[], ['--outscale', '2']]),
-        *itertools.product(['footage'], [[], ['--no-steady'], ['--steady-strength', '0.5']]),
-    ],
-)
-def test_jobs_of_earlier_default_models_are_finished_with_them(tmp_path, earlier, flags):
-    images, flags = [*film('motorcycle', 2), *film('rocket', 2)], [*flags, '--segment', '1']
-    done, started, new = (write_frames(tmp_path / 'in' / clip, images) for clip in 'abc')
-    old = run(done, tmp_path / 'out/a', *flags, '--model', earlier)
-    assert main(['restore', started, '-o', str(tmp_path / 'out/b'), *flags, '--model', earlier, '--share', '1/2']) == 0
-    assert not (tmp_path / 'out/b').exists()
-    assert main(['restore', str(tmp_path / 'in'), '-o', str(tmp_path / 'out'), *flags]) == 0
-    for clip, expected in zip('abc', (old, old, run(new, tmp_path / 'new', *flags)), strict=True):
-        np.testing.assert_array_equal(read_frames(tmp_path / 'out' / clip), expected)
-
-
-@pytest.mark.parametrize(
-    ('earlier', 'flags', 'current'),
-    [
-        ('footage', [], 'footage_sharp'),
-        ('phone', [], 'footage_sharp'),
-        ('phone_edsr', ['--outscale', '2'], 'footage_x2'),
-        ('photographs_edsr', ['--model', 'photographs'], 'photographs'),
-    ],
-)
-def test_skipped_result_of_an_earlier_model_is_reported_with_both_names(tmp_path, capsys, earlier, flags, current):
-    write_frames(tmp_path / 'in/a', film('motorcycle', 1))
-    words = ['restore', str(tmp_path / 'in'), '-o', str(tmp_path / 'out'), *flags]
-    assert main([*(words[:4] if '--model' in flags else words), '--model', earlier]) == 0
-    capsys.readouterr()
-    assert main(words) == 0
-    assert {earlier, '--force', current} <= set(capsys.readouterr().out.replace('.', ' ').split())
-    assert main([*words, '--force']) == main(words) == 0
-    assert capsys.readouterr().out.endswith('already done.\n')
-
-
-def test_blend_without_a_model_interpolates_with_phone(tmp_path):
-    source = write_frames(tmp_path / 'in', film('motorcycle', 2))
-    flags = '--blend', str(find_model('photographs')), '--strength', '0.5'
-    expected = run(source, tmp_path / 'a', *flags, '--model', 'phone')
-    np.testing.assert_array_equal(run(source, tmp_path / 'b', *flags), expected)
+@pytest.mark.parametrize('flag', ['--blend', '--opt'])
+def test_flag_that_refers_to_a_model_requires_one(tmp_path, host_log, flag):
+    source = write_frames(tmp_path / 'in', film('motorcycle', 1))
+    assert main(['restore', source, '-o', str(tmp_path / 'out'), flag, str(find_model('footage'))]) == 1
+    assert '--model' in host_log[-1]

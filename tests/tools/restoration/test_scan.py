@@ -9,7 +9,7 @@ import pytest
 from dlvr_plugin.tools.restoration import scan
 from dlvr_plugin.tools.restoration.journal import RestoreJournal
 from dlvr_plugin.tools.restoration.scan import Position, scan_video
-from dlvr_plugin.tools.restoration.sources import TimedImage
+from dlvr_plugin.video.source import TimedImage
 
 
 class Stop(BaseException):

@@ -1,6 +1,5 @@
 """``dlvr restore`` with a whole-clip network: its windows, the jobs of earlier versions, and its memory plan."""
 
-import json
 import math
 from pathlib import Path
 
@@ -56,26 +55,6 @@ def test_default_restores_each_window_once_and_segments_do_not_change_it(shapes)
 def test_explicit_chunks_keep_their_lengths_and_tiles(shapes, flag):
     restore(f'clips/in -o out --tile 96 --tile-overlap 8 {flag}')
     assert shapes[-4:] == [(40, 96), (40, 96), (32, 96), (32, 96)]
-
-
-def test_job_that_was_started_in_chunks_is_finished_in_chunks():
-    flags = 'clips/in --segment 30 --tile 96 --tile-overlap 8'
-    restore(f'{flags} -o whole --chunk 30')
-    restore(f'{flags} -o resumed --chunk 30 --share 1/2')
-    plan = json.loads((file := Path('.resumed.restoring/plan.json')).read_text())
-    del plan['has_old_tiles']  # as version 0.8 wrote it
-    file.write_text(json.dumps(plan))
-    restore(f'{flags} -o resumed')
-    assert_same('whole', 'resumed')
-
-
-def test_batch_keeps_results_of_chunks_unless_it_is_forced(shapes):
-    restore('clips -o out --chunk 30')
-    shapes.clear()
-    restore('clips -o out')
-    assert not shapes
-    restore('clips -o out --force')
-    assert shapes
 
 
 @pytest.mark.parametrize(('mebibytes', 'warns'), [(5, True), (50, False)])

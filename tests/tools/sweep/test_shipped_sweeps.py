@@ -1,12 +1,13 @@
 """Tests that the sweeps in options/sweep match the paper's tables and have valid options."""
 
+import json
+
 import pytest
 
 from dlvr_plugin.core.user_modules import load_user_classes
 from dlvr_plugin.run_checks.loss_options import find_drowned_losses
 from dlvr_plugin.run_checks.option_values import find_problems
 from dlvr_plugin.tools.sweep.cases import make_plan
-from dlvr_plugin.tools.sweep.kept_settings import with_color
 from dlvr_plugin.tools.sweep.recorded_runs import join_recorded
 from dlvr_plugin.tools.sweep.sweep_file import read_sweep_file
 from dlvr_plugin.tools.sweep.sweep_folder import write_sweep
@@ -14,9 +15,7 @@ from tests.helpers import REPOSITORY
 from tests.own_classes import forgetting_classes
 
 FILES = sorted((REPOSITORY / 'options/sweep').glob('*.yml'))
-TRADEOFF = [('VGG', (1, 100, 400)), ('Adv+VGG', (1, 100, 400)), ('Ours', (1, 3, 10))]  # pixel loss weights
-ROWS = {  # rows of the paper's tables, except for tradeoff; the small sweeps use LPIPS instead of VGG
-    'table2': ['Pretrained', 'Ours w/o L_C', 'Ours'],
+ROWS = {  # rows of the paper's tables; the small sweeps use LPIPS instead of VGG
     'table4': [
         'Pretrained',
         'Pretrained w/ VGG',
@@ -27,13 +26,11 @@ ROWS = {  # rows of the paper's tables, except for tradeoff; the small sweeps us
         'Ours w/o init T',
         'Ours',
     ],
-    'table5': ['Pretrained', 'Ours w/o L_C', 'Ours'],
     'table6': ['First', 'Second', 'Third', 'Last', 'All'],
     'table7': ['L_C + L_R', '10 L_C + L_R', '100 L_C + L_R', 'L_C + 10 L_R', 'L_C + 100 L_R'],
     'figure6': ['Ours', 'Adv+VGG'],
-    'tradeoff': [f'{method}@{weight}' for method, weights in TRADEOFF for weight in weights],
 }
-PAPER_SWEEPS = [path for path in FILES if path.stem.split('_')[0] in ROWS and path.stem != 'table4_EDVR_M_small']
+PAPER_SWEEPS = [path for path in FILES if path.stem.split('_')[0] in ROWS]
 
 
 @pytest.fixture
@@ -70,9 +67,7 @@ def test_all_runs_have_valid_options(plan_of, path):
         ('table4', 'Ours w/o new fake', ('discriminative_opt', 'fake'), 'generated'),
         ('table6', 'Third', ('discriminative_opt', 'layers'), [3]),
         ('table7', 'L_C + 100 L_R', ('discriminative_opt', 'relation_weight'), 100.0),
-        ('baselines_EDSR_small', 'Our T w/ Adv+VGG@0.05', ('adversarial_opt', 'weight'), 0.05),
         ('last_layer_EDSR_small', 'Last@10', ('pixel_opt', 'loss_weight'), 10.0),
-        ('tradeoff_EDSR_small', 'Adv+LPIPS@400', ('pixel_opt', 'loss_weight'), 400.0),
     ],
 )
 def test_bundled_sweep_cases_set_expected_training_options(plan_of, file, case, key, value):
@@ -98,22 +93,6 @@ def test_no_run_has_an_ineffective_option(plan_of, path):
     assert [problem for run in runs for problem in find_drowned_losses(run.options)] == []
 
 
-def test_started_sweep_keeps_the_slow_ema_of_an_earlier_release(plan_of, host_log):
-    path = REPOSITORY / 'options/sweep/table4_small.yml'
-    earlier = plan_of(path).sweep
-    for _, run in earlier.runs():
-        if run.trains and run.options['train'].get('ema_decay') == 0.9857:
-            run.options['train']['ema_decay'], started = 0.998, run
-    earlier.folder.mkdir(parents=True)
-    write_sweep(earlier)
-    assert plan_of(path).runs[started.name].run.options['train']['ema_decay'] == 0.9857
-    (states := earlier.experiment_folder(started) / 'training_states').mkdir(parents=True)
-    (states / '100.state').touch()
-    resumed = join_recorded(plan_of(path).sweep)
-    assert [run.options for _, run in resumed.runs()] == [run.options for _, run in earlier.runs()]
-    assert any('keeping train.ema_decay: 0.998' in line for line in host_log)
-
-
 def start(sweep):
     """Record a sweep, and give each of its runs a checkpoint."""
     sweep.folder.mkdir(parents=True)
@@ -125,7 +104,7 @@ def start(sweep):
 
 def settings_of_t(options):
     section = options['train'].get('discriminative_opt') or options['train'].get('adversarial_opt') or {}
-    return section.get('bn_statistics', 'joint'), with_color(options)['network_t']['color_init_scale']
+    return section.get('bn_statistics', 'joint'), options['network_t']['color_init_scale']
 
 
 def with_t(sweep):
@@ -138,20 +117,6 @@ def test_sweeps_of_the_paper_use_separate_statistics_and_a_nearly_gray_t(plan_of
     assert set(map(settings_of_t, runs)) == {('per_sequence', 0.2)}
 
 
-@pytest.mark.parametrize('name', ['table4', 'table4_small'])
-def test_started_sweep_keeps_the_loss_network_of_an_earlier_release(plan_of, name):
-    path = REPOSITORY / f'options/sweep/{name}.yml'
-    earlier = plan_of(path).sweep
-    for options in with_t(earlier):
-        del options['network_t']['color_init_scale']
-        del (options['train'].get('discriminative_opt') or options['train']['adversarial_opt'])['bn_statistics']
-    start(earlier)
-    for _ in range(2):  # the first resume records the sweep again
-        resumed = join_recorded(plan_of(path).sweep)
-        assert set(map(settings_of_t, with_t(resumed))) == {('joint', 1)}
-        write_sweep(resumed)
-
-
 def test_sweep_that_leaves_the_initialization_open_keeps_the_default_that_it_has_started_with(plan_of, tmp_path):
     path = REPOSITORY / 'options/sweep/demo.yml'
     earlier = plan_of(path).sweep
@@ -159,6 +124,9 @@ def test_sweep_that_leaves_the_initialization_open_keeps_the_default_that_it_has
     for options in with_t(earlier):
         del options['network_t']['color_init_scale']
     start(earlier)
+    content = json.loads((file := earlier.folder / 'sweep.json').read_text())
+    del content['color_init_scale']  # as 0.11 wrote it
+    file.write_text(json.dumps(content))
     for _ in range(2):
         write_sweep(resumed := join_recorded(plan_of(path).sweep))
         assert {settings_of_t(each)[1] for each in with_t(resumed)} == {1}
@@ -170,17 +138,11 @@ def method_sections(sweep):
 
 
 @pytest.mark.parametrize('name', ['table4', 'table6', 'table7', 'figure6'])
-def test_full_size_sweep_has_no_shift_unless_it_has_started_with_one(plan_of, name):
+def test_full_size_sweep_has_no_shift(plan_of, name):
     """The shift changes the scores more than most ablations do, and the baselines do not have it."""
     path = REPOSITORY / f'options/sweep/{name}.yml'
     earlier = plan_of(path).sweep
     assert {each['random_shift'] for each in method_sections(earlier)} == {0}
-    for options in with_t(earlier):
-        del options['network_t']['color_init_scale']
-    for section in method_sections(earlier):
-        section['random_shift'] = 16
-    start(earlier)
-    assert {each['random_shift'] for each in method_sections(join_recorded(plan_of(path).sweep))} == {16}
 
 
 def test_started_sweep_rejects_another_initialization_of_t(plan_of):
@@ -191,24 +153,3 @@ def test_started_sweep_rejects_another_initialization_of_t(plan_of):
     start(earlier)
     with pytest.raises(ValueError, match=r'color_init_scale: 0.5 -> 0.2'):
         join_recorded(plan_of(path).sweep)
-
-
-def test_sweep_of_an_earlier_release_still_resumes_with_a_case_that_tries_the_new_settings(plan_of, tmp_path):
-    text = (REPOSITORY / 'options/sweep/table6_small.yml').read_text('utf-8')
-    (path := tmp_path / 'sweep.yml').write_text(text, 'utf-8')
-    earlier = plan_of(path).sweep
-    for options in with_t(earlier):
-        del options['network_t']['color_init_scale'], options['train']['discriminative_opt']['bn_statistics']
-    start(earlier)
-    added = {
-        'Gray': ('{network_t.color_init_scale: 0.2}', ('joint', 0.2)),
-        'Separate': ('{train.discriminative_opt.bn_statistics: per_sequence}', ('per_sequence', 1)),
-        'Plain': ('{}', ('joint', 1)),
-    }
-    for name, (overrides, expected) in added.items():
-        text = text.replace('\ncases:\n', f'\ncases:\n  {name}: {{options: {overrides}}}\n')
-        path.write_text(text, 'utf-8')
-        for _ in range(2):  # the first resume records the new case
-            write_sweep(resumed := join_recorded(plan_of(path).sweep))
-            found = {case.name: settings_of_t(case.runs[0].options) for case in resumed.cases}
-            assert (found[name], found['All']) == (expected, ('joint', 1))
