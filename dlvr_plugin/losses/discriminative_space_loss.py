@@ -107,7 +107,7 @@ class DiscriminativeSpaceLoss(MatchingLoss):
         if not self._is_of_learning(name):
             super().__setattr__(name, value)
         elif name == 'net_t':
-            self.learning.learner.net_t = value.eval()
+            self.learning.replace_network(value)
         else:
             check_value(name, value, Weight)
             self.learning.lr = value

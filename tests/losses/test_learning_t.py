@@ -222,3 +222,33 @@ def test_two_ranks_train_one_t(tmp_path):
     first, second = (torch.load(tmp_path / f'{rank}.pth', weights_only=True) for rank in (0, 1))
     assert_identical(first, second)
     assert first['learning.steps'] == 2
+
+
+def test_assigned_t_of_a_frozen_loss_is_frozen():
+    criterion, net_t = DiscriminativeSpaceLoss(random_shift=0), LossNetT()
+    expected = gradient_of(criterion, *batch(0))
+    net_t.load_state_dict(criterion.net_t.state_dict())
+    criterion.net_t = net_t
+    assert_identical(gradient_of(criterion, *batch(0)), expected)
+    assert not any(each.requires_grad for each in net_t.parameters())
+
+
+def test_assigned_t_learns_from_the_start_even_if_it_was_frozen():
+    criterion, (_, *arguments) = tiny(init_t_iters=1), TINY.items()
+    gradient_of(criterion, *batch(0))
+    criterion.net_t = LossNetT(**dict(arguments)).requires_grad_(False)
+    assert [bool(gradient_of(criterion, *batch(0)).any()) for _ in range(2)] == [False, True]
+
+
+def test_freezing_layers_keeps_the_optimizer_state_of_the_others():
+    criterion = tiny(init_t_iters=1)
+    gradient_of(criterion, *batch(0))
+    before, block = copy.deepcopy(criterion.state_dict()), criterion.net_t.extractor[0].requires_grad_(False)
+    frozen = sum(each.numel() for each in block.parameters())
+    assert_identical(criterion.state_dict()['learning.exp_avg'], before['learning.exp_avg'][frozen:])
+    assert gradient_of(criterion, *batch(1)).any()
+    before = copy.deepcopy(criterion.state_dict())
+    criterion.net_t.requires_grad_(False)
+    assert gradient_of(criterion, *batch(2)).any()
+    for name in ('learning.exp_avg', 'learning.steps', 'learning.net_t.classifier.1.weight'):
+        assert_identical(criterion.state_dict()[name], before[name])

@@ -35,8 +35,18 @@ class LearningT(SelfTrainingLoss):
         self._set_learner(SelfTrainingT(build().eval(), lr, BETAS, is_shared=synchronize, keeps_statistics=True))
 
     def _new_learner(self) -> SelfTrainingT:
+        return self._learner_of(self.build())
+
+    def _learner_of(self, net_t: LossNetwork) -> SelfTrainingT:
         old = self.learner
-        return SelfTrainingT(self.build().eval(), old.lr, old.betas, is_shared=old.is_shared, keeps_statistics=True)
+        return SelfTrainingT(net_t.eval(), old.lr, old.betas, is_shared=old.is_shared, keeps_statistics=True)
+
+    def replace_network(self, net_t: LossNetwork) -> None:
+        """Train another T, with a new optimizer and a new initial phase. A T that is entirely frozen is unfrozen."""
+        if net_t is not self.net_t:
+            if not any(each.requires_grad for each in net_t.parameters()):
+                net_t.requires_grad_()
+            self._set_learner(self._learner_of(net_t))
 
     def _precision(self, dtype: torch.dtype) -> torch.dtype:
         return torch.promote_types(dtype, torch.float32)  # T's unscaled gradients would underflow in float16
