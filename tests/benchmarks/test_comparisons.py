@@ -12,7 +12,7 @@ from tests.conftest import make_clip
 artifacts, ratings, runs, sheets = map(import_script, ('artifacts', 'ratings', 'runs', 'sheets'))
 
 
-def test_blind_pairs_are_balanced_and_the_tally_recovers_the_preference(tmp_path):
+def test_blind_pairs_are_balanced_and_the_answers_recover_the_preference(tmp_path):
     levels = {'reference': 100, 'brighter': 200, 'darker': 50}
     methods = {
         name: {str(crop): np.full((8, 8, 3), level, np.uint8) for crop in range(6)} for name, level in levels.items()
@@ -25,16 +25,12 @@ def test_blind_pairs_are_balanced_and_the_tally_recovers_the_preference(tmp_path
         f'{name}: {"Left" if image[-1, 0, 0] > image[-1, -1, 0] else "right"}' for name, (image, _) in pairs.items()
     )
     answers.write_text('\r\n'.join(lines), encoding='utf-8-sig')
-    assert ratings.tally(answers, keys, 'reference').splitlines() == [
-        'brighter against reference: 6 won, 0 lost, 0 tied.',
-        'darker against reference: 0 won, 6 lost, 0 tied.',
-    ]
-    answers.write_text('0.png left\n1.png tie\n')
-    assert '10 of 12' in ratings.tally(answers, keys, 'reference')
+    found = ratings.read_answers(answers, keys)
+    assert sorted(keys[pair][side] for pair, side in found.items()) == ['brighter'] * 6 + ['reference'] * 6
     for wrong in ('0.png both', '99.png left', '0.png left\n0.png left'):
         answers.write_text(wrong)
         with pytest.raises(DataError, match=wrong[:5]):
-            ratings.tally(answers, keys, 'reference')
+            ratings.read_answers(answers, keys)
 
 
 def test_table_has_student_intervals_over_runs():

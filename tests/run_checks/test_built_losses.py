@@ -95,8 +95,8 @@ POINTWISE = {'recipe': 'pointwise'}
         (POINTWISE, {}, 'pointwise', 'set recipe: antialiased', False),
         ({'recipe': 'texture'}, {}, 'texture', 'set recipe: antialiased', False),
         (POINTWISE, {'recipe': 'texture'}, 'texture', 'recipe is set', True),
-        ({}, {'layers': [1, 2]}, 'pointwise', 'layers', True),
-        (POINTWISE, {'layers': [1, 2]}, 'pointwise', 'layers', False),
+        ({}, {'layers': [1, 2]}, 'antialiased', 'default', False),
+        (POINTWISE, {'layers': [1, 2]}, 'pointwise', 'training state', False),
         (POINTWISE, {'start': 'bundled'}, 'pointwise', 'start: bundled', True),
     ],
 )

@@ -11,7 +11,6 @@ With several seeds, the crops alternate between them.
 import hashlib
 import itertools
 import re
-from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping
 from pathlib import Path
 
@@ -33,20 +32,6 @@ def read_answers(file: Path, pairs: Collection[str]) -> dict[str, str]:
             raise DataError(f'{file} has the line {line!r}. List each pair once, followed by left, right or tie.')
         answers[pair] = side
     return answers
-
-
-def tally(file: Path, keys: Mapping[str, Mapping[str, str]], reference: str) -> str:
-    """Return how often one rater preferred each method to the reference."""
-    counts: dict[str, Counter[str]] = defaultdict(Counter)
-    for pair, side in (answers := read_answers(file, keys)).items():
-        key = keys[pair]
-        method = key['left'] if key['right'] == reference else key['right']
-        counts[method]['tie' if side == 'tie' else 'won' if key[side] == method else 'lost'] += 1
-    missing = len(keys) - len(answers)
-    return (f'Warning: {file} has no answer for {missing} of {len(keys)} pairs.\n' if missing else '') + ''.join(
-        f'{method} against {reference}: {each["won"]} won, {each["lost"]} lost, {each["tie"]} tied.\n'
-        for method, each in sorted(counts.items())
-    )
 
 
 def rate(methods: Mapping[str, Crops], subject: str, out: Path) -> list[Row]:

@@ -109,7 +109,7 @@ def test_second_task_of_a_job_array_is_pointed_to_the_cluster_flag(clip_root, mo
 
 
 @pytest.mark.parametrize(
-    ('other', 'recipe', 'count'), [({}, 'antialiased', 0), ({'layers': [1]}, 'antialiased', 1), ({}, 'texture', 1)]
+    ('other', 'recipe', 'count'), [({}, 'antialiased', 0), ({'start': 'bundled'}, 'antialiased', 1), ({}, 'texture', 1)]
 )
 def test_naming_the_recipe_in_use_is_not_a_change(other, recipe, count):
     loss = {'type': 'LearnedPerceptualLoss', **other}
