@@ -70,7 +70,6 @@ setup(
         'dlvr_plugin.method.recipes': ['*.pth'],
         'dlvr_plugin.tools.scaffold': ['templates/*'],
         'dlvr_plugin.tools.report': ['page/*'],
-        'dlvr_plugin.inference': ['bundled/*.safetensors'],
         'dlvr_plugin.tools.engine': ['templates/*'],
         'dlvr_plugin.weights': ['*/*.safetensors'],
         'dlvr_plugin.tools.survey': ['page/*', 'texts/*'],

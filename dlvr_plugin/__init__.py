@@ -6,7 +6,7 @@ The classes that option files name are registered from these folders:
 - ``losses``: the paper's three losses (``content_matching_loss.py``, ``relation_matching_loss.py`` and
   ``huber_loss.py``), and other losses to mix into any model.
 - ``models``: ``DiscriminativeSpaceModel`` (``discriminative_space_model.py``), which trains a generator and T.
-- ``data`` and ``metrics``: datasets and metrics.
+- ``data`` and ``metrics``: datasets with the readers of frames and videos, and metrics.
 
 They are built on:
 
@@ -16,12 +16,9 @@ They are built on:
 These folders support training and test runs:
 
 - ``basicsr_integration``: the registration, the optional import hook, and the patches for BasicSR and its scripts.
-- ``run_checks``: the checks of a run, which cause the warnings at its start. ``stages.py`` lists them in order.
 - ``options``: the reader and the schema of option files.
-- ``training``: the safeguards of a training run, mixed precision and resuming.
-- ``evaluation`` and ``inference``: the validation and test loop.
-- ``pipelines``: the runs of ``dlvr train`` and ``dlvr test``, which ``train.py`` and ``test.py`` start.
-- ``clips``, ``video``, ``weights``, ``ops`` and ``core``: frames, video files, checkpoints, operators and utilities.
+- ``runs``: the checks, the safeguards and the validation of a run, and the loops of ``dlvr train`` and ``dlvr test``.
+- ``weights``, ``ops`` and ``core``: checkpoints, operators and utilities.
 
 BasicSR's scripts do not import these:
 
@@ -46,9 +43,9 @@ from dlvr_plugin.core.version import __version__
 from dlvr_plugin.stored.pickles import find_moved_classes
 
 if TYPE_CHECKING:
-    from dlvr_plugin.inference.loading import load_network
     from dlvr_plugin.method.learned_perceptual_loss import LearnedPerceptualLoss
     from dlvr_plugin.method.plain_loss import PlainLoss
+    from dlvr_plugin.runs.inference.loading import load_network
 
 __all__ = ['LearnedPerceptualLoss', 'PlainLoss', '__version__', 'load_network', 'register']
 
@@ -58,7 +55,7 @@ def __getattr__(name: str) -> Any:
     if name in ('LearnedPerceptualLoss', 'PlainLoss'):
         return getattr(importlib.import_module(f'{__name__}.method.learned_perceptual_loss'), name)
     if name == 'load_network':
-        return importlib.import_module(f'{__name__}.inference.loading').load_network
+        return importlib.import_module(f'{__name__}.runs.inference.loading').load_network
     if name.isidentifier() and not name.startswith('_') and importlib.util.find_spec(f'{__name__}.{name}'):
         return importlib.import_module(f'{__name__}.{name}')
     raise AttributeError(f'module {__name__!r} has no attribute {name!r}', name=name)

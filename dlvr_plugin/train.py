@@ -13,8 +13,8 @@ from dlvr_plugin.core.project_root import project_root
 from dlvr_plugin.core.run_devices import requesting_gpus
 from dlvr_plugin.core.run_resources import RUN_RESOURCES
 from dlvr_plugin.options.capabilities import decide_capabilities
-from dlvr_plugin.pipelines.parse import parse_options, process_group
-from dlvr_plugin.pipelines.training_loop import train
+from dlvr_plugin.runs.pipelines.parse import parse_options, process_group
+from dlvr_plugin.runs.pipelines.training_loop import train
 
 
 def main(argv: Sequence[str] | None = None) -> int:

@@ -10,11 +10,11 @@ from typing import Any
 import av
 import numpy as np
 
-from dlvr_plugin.clips.clip_reader import ClipReader
-from dlvr_plugin.clips.images import draw_label, image_bytes, line_up
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.platforms import IS_WINDOWS
+from dlvr_plugin.data.clips.clip_reader import ClipReader
+from dlvr_plugin.data.clips.images import draw_label, image_bytes, line_up
 from dlvr_plugin.tools.scoring.evaluation_file import read_evaluation
 
 Means = dict[str, dict[str, float]]  # by method and metric

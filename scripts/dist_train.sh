@@ -14,5 +14,5 @@ if [ "${NNODES:-1}" -gt 1 ]; then
 else
   where=(--standalone)
 fi
-exec "${PYTHON:-python}" -m dlvr_plugin.training.torchrun "${where[@]}" --nproc-per-node "$num_processes" \
+exec "${PYTHON:-python}" -m dlvr_plugin.runs.training.torchrun "${where[@]}" --nproc-per-node "$num_processes" \
   -m dlvr_plugin.train -opt "$option_file" --launcher pytorch "$@"

@@ -18,11 +18,11 @@ import torch
 
 from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.basicsr_integration.patches import speedups
-from dlvr_plugin.clips.clip_folders import log_once
 from dlvr_plugin.core.program import freeze_objects, garbage_collection_paused
+from dlvr_plugin.data.clips.clip_folders import log_once
 from dlvr_plugin.metrics.weights import load_network
 
-_CONVENIENCE = ('tests/benchmarks/', 'tests/cli/', 'tests/tools/', 'tests/video/')
+_CONVENIENCE = ('tests/benchmarks/', 'tests/cli/', 'tests/tools/', 'tests/data/video/')
 # Instructions for enabling skipped tests, keyed by a substring of the skip reason.
 _REMEDIES = {
     'Chromium': 'install Chromium: apt-get install chromium',
@@ -31,7 +31,7 @@ _REMEDIES = {
     'mmcv': "pip install --editable '.[mmcv]'",
     'wandb': "pip install --editable '.[wandb]'",
     'ffmpeg': "pip install --editable '.[vmaf]'",
-    'GPU': 'DLVR_TEST_GPU=1 pytest -m "" tests/gpu tests/training/test_on_gpu.py, with an NVIDIA GPU',
+    'GPU': 'DLVR_TEST_GPU=1 pytest -m "" tests/gpu tests/runs/training/test_on_gpu.py, with an NVIDIA GPU',
     'root': 'use a non-root user',
     'DLVR_TEST_DATA': 'see "Test data" in .github/CONTRIBUTING.md',
 }

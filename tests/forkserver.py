@@ -7,7 +7,7 @@ import torch
 
 CONTEXT = multiprocessing.get_context('spawn' if sys.platform == 'win32' else 'forkserver')
 PRELOADED = [
-    'tests.training.runs',
+    'tests.runs.training.runs',
     'tests.cli.test_restore_command',
     'tests.tools.sweep.test_sweep_runs',
     'tests.tools.survey.test_killed_server',

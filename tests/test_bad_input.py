@@ -1,6 +1,6 @@
 """Corrupt, missing or unsupported frames and clips abort a run with a short error that names them.
 
-Other invalid runs are tested in ``training/test_refused_runs.py``.
+Other invalid runs are tested in ``runs/training/test_refused_runs.py``.
 """
 
 import re

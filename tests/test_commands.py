@@ -13,7 +13,7 @@ from dlvr_plugin import test as test_command
 from dlvr_plugin import train as train_command
 from dlvr_plugin.metrics import tof
 from tests.helpers import REPOSITORY, as_adversarial, as_host_model, tiny_options, video_test_set, write_options
-from tests.training.runs import finish, start_together
+from tests.runs.training.runs import finish, start_together
 
 pytestmark = pytest.mark.slow
 

@@ -17,12 +17,12 @@ from dlvr_plugin.archs import FRNet
 from dlvr_plugin.cli.main import main
 from tests.cli.restore_files import write_frames, write_model, write_video
 from tests.conftest import make_clip, make_clips
+from tests.data.video.ffmpeg_videos import ffmpeg
 from tests.helpers import as_host_model, tiny_options, video_test_set, write_options
 from tests.tools.restoration.videos import moving_images
 from tests.tools.survey.helpers import PAIR, write_study
 from tests.tools.sweep.inputs import write_scalars
 from tests.tools.sweep.made_sweeps import add_measured, make_sweep
-from tests.video.ffmpeg_videos import ffmpeg
 
 pytestmark = pytest.mark.slow
 

@@ -28,12 +28,23 @@ def test_tools_import_only_from_lower_tools():
     assert wrong_imports(PACKAGE / 'tools', layers, 'dlvr_plugin.tools.') == []
 
 
+def test_parts_of_a_run_import_only_from_lower_parts():
+    layers = [{'inference'}, {'evaluation'}, {'checks'}, {'training'}, {'pipelines'}, {'__init__'}]
+    assert wrong_imports(PACKAGE / 'runs', layers, 'dlvr_plugin.runs.') == []
+
+
+def test_readers_do_not_import_the_datasets():
+    for folder, allowed in (('video', {'video'}), ('clips', {'clips', 'video'})):
+        for path in (PACKAGE / 'data' / folder).glob('*.py'):
+            assert set(re.findall(r'dlvr_plugin\.data\.(\w+)', path.read_text(encoding='utf-8'))) <= allowed, path
+
+
 def test_folders_of_the_method_import_only_from_lower_layers():
     assert wrong_imports(PACKAGE / 'method', METHOD_LAYERS, 'dlvr_plugin.method.') == []
     assert wrong_imports(PACKAGE / 'method', METHOD_LAYERS[::-1], 'dlvr_plugin.method.')
 
 
-@pytest.mark.parametrize('package', ['method', 'losses', 'clips', 'video', 'tools/restoration'])
+@pytest.mark.parametrize('package', ['method', 'losses', 'data/clips', 'data/video', 'tools/restoration'])
 def test_package_has_no_import_of_basicsr(package):
     for path in (PACKAGE / package).rglob('*.py'):
         assert not re.search(r'^\s*(from|import) basicsr\b', path.read_text(encoding='utf-8'), re.MULTILINE), path
@@ -42,10 +53,10 @@ def test_package_has_no_import_of_basicsr(package):
 @pytest.mark.parametrize(
     ('file', 'code'),
     [
-        ('clips/clip_store.py', 'from dlvr_plugin.evaluation.protocol import Protocol\n'),
+        ('data/clips/clip_store.py', 'from dlvr_plugin.runs.evaluation.protocol import Protocol\n'),
         ('core/names.py', 'def f():\n    import dlvr_plugin.cli.main\n'),
         ('losses/huber_loss.py', 'if True:\n    from dlvr_plugin.data import ClipDataset\n'),
-        ('pipelines/training_loop.py', 'from dlvr_plugin.basicsr_integration import apply_patches\n'),
+        ('runs/pipelines/training_loop.py', 'from dlvr_plugin.basicsr_integration import apply_patches\n'),
         ('basicsr_integration/patch.py', 'from dlvr_plugin.tools import report\n'),
         ('tools/restoration/batch.py', 'from dlvr_plugin import train\n'),
         ('core/errors.py', 'from dlvr_plugin import train\n'),

@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from dlvr_plugin import train as train_command
-from dlvr_plugin.run_checks.loss_options import find_drowned_losses
+from dlvr_plugin.runs.checks.loss_options import find_drowned_losses
 from dlvr_plugin.weights.model_zoo import MODELS
 from tests import option_workspace
 from tests.conftest import make_clip

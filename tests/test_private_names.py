@@ -39,7 +39,7 @@ from torch.utils.checkpoint import checkpoint
 from dlvr_plugin.core import versions
 from dlvr_plugin.method._runtime import recomputation
 from dlvr_plugin.models.windows import version_of
-from dlvr_plugin.training.updates import _divide
+from dlvr_plugin.runs.training.updates import _divide
 from tests.helpers import REPOSITORY
 from tests.method.calls import assert_same, pair, seeded_loss, step
 

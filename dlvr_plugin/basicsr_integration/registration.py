@@ -63,6 +63,8 @@ def register(package: str = 'basicsr') -> None:
     _register_losses()  # first, because they work in every fork
     from dlvr_plugin import archs, data, metrics, models  # noqa: F401
 
+    for file in sorted(Path(data.__file__).parent.glob('*_dataset.py')):
+        importlib.import_module(f'{data.__name__}.{file.stem}')
     moved_names.provide_moved_functions()
     if is_patching:
         from dlvr_plugin.basicsr_integration.patches import flow_warp

@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.platforms import default_num_workers
-from dlvr_plugin.video.reading import VideoReading
+from dlvr_plugin.data.video.reading import VideoReading
 
 LOG = logging.getLogger('basicsr')  # the same logger as get_root_logger(), without importing BasicSR
 

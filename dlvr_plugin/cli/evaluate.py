@@ -24,11 +24,11 @@ from dlvr_plugin.core.choices import Match, MissingPolicy, WeightedNetwork
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.files import append_line
 from dlvr_plugin.core.platforms import format_command
-from dlvr_plugin.evaluation.protocol import Protocol
 from dlvr_plugin.options.arguments import input_path, input_text
+from dlvr_plugin.runs.evaluation.protocol import Protocol
 
 if TYPE_CHECKING:
-    from dlvr_plugin.clips.clip_reader import ClipReader
+    from dlvr_plugin.data.clips.clip_reader import ClipReader
     from dlvr_plugin.metrics.spec import MetricSpec
     from dlvr_plugin.metrics.weights import MetricNetwork
     from dlvr_plugin.tools.scoring.compared_clips import ComparedClips
@@ -159,7 +159,7 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.core.system import choose_device
     from dlvr_plugin.metrics import METRICS
     from dlvr_plugin.metrics.spec import check_metrics, check_references
-    from dlvr_plugin.run_checks.shifts import describe_shifts
+    from dlvr_plugin.runs.checks.shifts import describe_shifts
     from dlvr_plugin.tools.report.evaluation_folder import check_folder, write_evaluation
     from dlvr_plugin.tools.report.evaluation_tables import format_terminal
     from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
@@ -217,7 +217,7 @@ def _open_clips(
 ) -> 'tuple[ComparedClips | None, ComparedClips | None, dict[str, ComparedClips]]':
     """Open the ground truth, the input and the results, and pair their clips."""
     from dlvr_plugin.cli.resolve import parse_results
-    from dlvr_plugin.clips.related_clips import open_related
+    from dlvr_plugin.data.clips.related_clips import open_related
     from dlvr_plugin.metrics import METRICS
     from dlvr_plugin.tools.scoring.compared_clips import ComparedClips, assign_reading, check_dynamic_range, pair_clips
 

@@ -11,8 +11,8 @@ from matplotlib.figure import Figure
 
 from dlvr_plugin.cli.arguments import LOG
 from dlvr_plugin.cli.resolve import parse_results
-from dlvr_plugin.clips.related_clips import open_related
 from dlvr_plugin.core.errors import DataError, InvalidValueError
+from dlvr_plugin.data.clips.related_clips import open_related
 from dlvr_plugin.metrics import METRICS
 from dlvr_plugin.ops.resize import enlarge_image
 from dlvr_plugin.tools.report.frame_figures import (

@@ -5,8 +5,8 @@ import os
 from pathlib import Path
 
 from dlvr_plugin.cli.arguments import LOG
-from dlvr_plugin.clips.clip_folders import IMAGE_SUFFIXES
 from dlvr_plugin.core.choices import VIDEO_SUFFIXES
+from dlvr_plugin.data.clips.clip_folders import IMAGE_SUFFIXES
 
 _MEDIA = (*IMAGE_SUFFIXES, *VIDEO_SUFFIXES)
 _FILE_TYPES = (  # other endings, as in lr0.1, are an ordinary part of a folder name

@@ -14,15 +14,15 @@ import torch
 from torch import Tensor
 from torch.utils.data import Dataset
 
-from dlvr_plugin.clips.clip_store import Clip, ClipStore, check_gaps, check_pair, missing_frames, read_meta_info
-from dlvr_plugin.clips.dataset_origin import check_ground_truth
-from dlvr_plugin.clips.own_outputs import find_restored, log_restored
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.registries import DATASET_REGISTRY, register_in
 from dlvr_plugin.data.any_degradation import AnyDegradation, log_degradation, read_degradation
 from dlvr_plugin.data.augmentation import draw_walk, flip_and_transpose, permute_channels
 from dlvr_plugin.data.clip_dataset_options import ClipDatasetOptions
 from dlvr_plugin.data.clip_lists import read_clip_names
+from dlvr_plugin.data.clips.clip_store import Clip, ClipStore, check_gaps, check_pair, missing_frames, read_meta_info
+from dlvr_plugin.data.clips.dataset_origin import check_ground_truth
+from dlvr_plugin.data.clips.own_outputs import find_restored, log_restored
 from dlvr_plugin.data.crops import check_scale, crop_frames, degrade_clip_crop, degrade_crop, to_float
 from dlvr_plugin.data.degradations import Degradation
 from dlvr_plugin.data.realistic import RealisticDegradation

@@ -15,14 +15,14 @@ from basicsr.utils import get_root_logger
 from torch import Tensor
 from torch.utils.data import Dataset
 
-from dlvr_plugin.clips.clip_reader import ClipReader
-from dlvr_plugin.clips.dataset_origin import check_ground_truth
-from dlvr_plugin.clips.related_clips import open_related
 from dlvr_plugin.core.declarations import Range, check_arguments
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.registries import DATASET_REGISTRY, register_in
 from dlvr_plugin.data.any_degradation import log_degradation
 from dlvr_plugin.data.clip_lists import read_clip_names
+from dlvr_plugin.data.clips.clip_reader import ClipReader
+from dlvr_plugin.data.clips.dataset_origin import check_ground_truth
+from dlvr_plugin.data.clips.related_clips import open_related
 from dlvr_plugin.data.crops import check_scale, crop_frames, to_float
 from dlvr_plugin.data.degradations import ComputedType, Degradation, degrade_images
 from dlvr_plugin.ops.frame_windows import Padding, window_indices

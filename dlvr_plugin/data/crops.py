@@ -11,8 +11,8 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from dlvr_plugin.clips.lmdb_records import prefetch
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.data.clips.lmdb_records import prefetch
 from dlvr_plugin.data.degradations import Degradation
 from dlvr_plugin.data.realistic import RealisticDegradation
 

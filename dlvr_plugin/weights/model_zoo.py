@@ -14,6 +14,7 @@ from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.project_root import project_root
+from dlvr_plugin.stored.options import upgrade_weights_path
 
 BASICVSR = 'basicvsr-reds'
 LOSS_NETWORK = 'bundled_t'
@@ -23,7 +24,7 @@ FINETUNED_FOLDER = Path(__file__).with_name('finetuned')
 EDVR_FOLDER = Path(__file__).with_name('edvr_s')
 _T_IN_CHECKOUT = Path('dlvr_plugin/losses/bundled_t.safetensors')
 OVD_FOLDER = Path(__file__).with_name('ovd_s')
-RESTORERS_FOLDER = Path(__file__).parents[1] / 'inference' / 'bundled'  # users' option files contain this path
+RESTORERS_FOLDER = Path(__file__).with_name('restorers')
 
 
 class BundledModel(NamedTuple):
@@ -209,7 +210,7 @@ def is_downloadable(name: str) -> bool:
 
 def is_model_name(path: str | Path) -> bool:
     """Return True if an argument for weights is a name in ``MODELS``. A file takes precedence."""
-    return is_downloadable(str(path)) or (str(path) in _BUNDLED_MODELS and not os.path.isfile(path))
+    return is_downloadable(str(path)) or (upgrade_weights_path(path) in _BUNDLED_MODELS and not os.path.isfile(path))
 
 
 def resolve_weights(path: str | Path) -> Path:
@@ -221,7 +222,7 @@ def resolve_weights(path: str | Path) -> Path:
         return Path(__file__).parents[2] / _T_IN_CHECKOUT
     if not is_model_name(path):
         return Path(path)
-    return fetch_model(str(path)) if str(path) in NAMED_MODELS else bundled_file(str(path))
+    return fetch_model(str(path)) if str(path) in NAMED_MODELS else bundled_file(upgrade_weights_path(path))
 
 
 def portable_path(file: Path) -> Path:

@@ -21,11 +21,11 @@ import yaml
 from torch import Tensor, nn
 from torchvision.models.resnet import BasicBlock, ResNet
 
-from dlvr_plugin.clips.images import decode_image
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.progress_bar import progress_bar
+from dlvr_plugin.data.clips.images import decode_image
 from dlvr_plugin.ops.resize import bicubic_downsample
 from dlvr_plugin.tools.engine.model_files import load_model
 from dlvr_plugin.weights.checkpoint import checkpoint_bytes, read_checkpoint, read_weights, write_checkpoint

@@ -22,12 +22,12 @@ from pictures import draw_cartoon, draw_collage, draw_plain
 from PIL import Image, ImageOps
 from tqdm import tqdm
 
-from dlvr_plugin.clips.clip_folders import list_frames
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.platforms import keep_freed_memory
-from dlvr_plugin.inference.strategies import ScenePart
+from dlvr_plugin.data.clips.clip_folders import list_frames
+from dlvr_plugin.runs.inference.strategies import ScenePart
 from dlvr_plugin.tools.engine import winograd
 from dlvr_plugin.tools.engine.bundled_models import find_model
 from dlvr_plugin.tools.engine.engine import Engine, EngineOptions, to_image

@@ -17,10 +17,10 @@ import numpy as np
 import torch
 
 from dlvr_plugin.cli.main import main as dlvr
-from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.filesystem.files import atomic_folder, write_atomic
+from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.data.preparation.build import write_clip
 from dlvr_plugin.data.preparation.demo_clips import Motion, load_photograph, render_clip
 from dlvr_plugin.ops.resize import bicubic_downsample

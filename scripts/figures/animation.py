@@ -7,7 +7,7 @@ import cv2
 import numpy as np
 from PIL import Image, ImageSequence
 
-from dlvr_plugin.clips.images import draw_label
+from dlvr_plugin.data.clips.images import draw_label
 
 _ZOOM = 2
 

@@ -14,8 +14,8 @@ from animation import below_label, read_animation
 from draw_details import FIGURES, REGIONS, read_truth, restored
 
 from dlvr_plugin.basicsr_integration import apply_patches
-from dlvr_plugin.clips.images import line_up
 from dlvr_plugin.core.command import exit_code_of
+from dlvr_plugin.data.clips.images import line_up
 
 FOLIAGE, TEXT = REGIONS[0], np.s_[65:145, 64:146]
 GRAIN, CAST = 6, (0, 0, 10)  # in 8-bit levels and BGR. Both are simulated, because the real ones are hard to see.

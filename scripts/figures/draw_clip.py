@@ -10,8 +10,8 @@ from pathlib import Path
 import numpy as np
 from animation import below_label, tracked_crops, write_animation
 
-from dlvr_plugin.clips.clip_reader import ClipReader
-from dlvr_plugin.clips.images import line_up
+from dlvr_plugin.data.clips.clip_reader import ClipReader
+from dlvr_plugin.data.clips.images import line_up
 from dlvr_plugin.weights.model_zoo import resolve_weights
 
 ROOT = Path(__file__).resolve().parents[2]

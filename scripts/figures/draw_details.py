@@ -13,11 +13,11 @@ import numpy as np
 from animation import below_label, read_animation, tracked_crops, write_animation
 
 from dlvr_plugin.basicsr_integration import apply_patches
-from dlvr_plugin.clips.clip_reader import ClipReader
-from dlvr_plugin.clips.images import line_up
 from dlvr_plugin.core.command import exit_code_of
-from dlvr_plugin.inference.strategies import ScenePart
+from dlvr_plugin.data.clips.clip_reader import ClipReader
+from dlvr_plugin.data.clips.images import line_up
 from dlvr_plugin.ops.resize import bicubic_downsample
+from dlvr_plugin.runs.inference.strategies import ScenePart
 from dlvr_plugin.tools.engine.engine import Engine, EngineOptions, to_image
 from dlvr_plugin.tools.engine.model_files import load_model
 from dlvr_plugin.weights.model_zoo import resolve_weights

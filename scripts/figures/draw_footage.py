@@ -12,8 +12,8 @@ import cv2
 import numpy as np
 
 from dlvr_plugin.cli.main import main as dlvr
+from dlvr_plugin.data.video.reader import read_video
 from dlvr_plugin.tools.engine.bundled_models import DEFAULT_MODEL
-from dlvr_plugin.video.reader import read_video
 
 TARGET = Path(__file__).resolve().parents[2] / 'docs/images/footage.jpg'
 SCALE, WIDTH, HEIGHT = 4, 120, 96

@@ -7,7 +7,7 @@ import torch
 from basicsr.archs.edvr_arch import TSAFusion
 
 from dlvr_plugin.archs import FootageNet, SteadyNet
-from dlvr_plugin.training.precision import Precision
+from dlvr_plugin.runs.training.precision import Precision
 
 
 def strides_at(layer):

@@ -9,7 +9,7 @@ from basicsr.models.sr_model import SRModel
 from basicsr.utils.registry import MODEL_REGISTRY
 
 from tests.basicsr_integration.stock_runs import LOSS, stock_options, weights_in
-from tests.training.runs import assert_equal, go_back_to
+from tests.runs.training.runs import assert_equal, go_back_to
 
 L1 = {'type': 'L1Loss', 'loss_weight': 0.5}
 PAPER = [{'type': 'HuberLoss', 'loss_weight': 50}, {'type': 'DiscriminativeSpaceLoss', 'random_shift': 16}]

@@ -22,14 +22,14 @@ from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.run_resources import RUN_RESOURCES
 from dlvr_plugin.core.stop_request import StopRequest
 from dlvr_plugin.core.user_modules import load_user_classes
-from dlvr_plugin.evaluation.own_loops import _schedules_kept
+from dlvr_plugin.runs.evaluation.own_loops import _schedules_kept
 from tests.basicsr_integration.conftest import INSTALLED
 from tests.basicsr_integration.reference_cases import SWIN
 from tests.basicsr_integration.stock_runs import weights_in
 from tests.conftest import make_clip
 from tests.helpers import make_lmdb, make_lq, write_options
 from tests.own_classes import forgetting_classes
-from tests.training.runs import assert_equal, go_back_to
+from tests.runs.training.runs import assert_equal, go_back_to
 from tests.warm_python import run_python
 
 pytestmark = pytest.mark.extended

@@ -8,11 +8,11 @@ from basicsr.archs import build_network
 
 from dlvr_plugin.archs import spec_of
 from dlvr_plugin.core.errors import UserError
-from dlvr_plugin.training.freezing import freeze_generator
+from dlvr_plugin.runs.training.freezing import freeze_generator
 from tests.archs.network_options import EDVR, GENERATORS, NETWORKS
 from tests.basicsr_integration.stock_runs import stock_options, weights_in
 from tests.helpers import tiny_options, write_options
-from tests.training.runs import assert_equal, go_back_to
+from tests.runs.training.runs import assert_equal, go_back_to
 
 HEAD = 'all_but_reconstruction'
 EDVR_HEAD = {'fusion', 'reconstruction', 'upconv1', 'upconv2', 'conv_hr', 'conv_last'}

@@ -12,7 +12,7 @@ from dlvr_plugin.core.random_state import shared_draws
 from dlvr_plugin.method.recipes.builtin import MATCHING_SCALE, RANDOM_T_CHANNELS
 from tests.basicsr_integration.stock_runs import stock_options
 from tests.helpers import tiny_options, write_options
-from tests.training.runs import assert_equal, go_back_to
+from tests.runs.training.runs import assert_equal, go_back_to
 
 
 @pytest.mark.extended

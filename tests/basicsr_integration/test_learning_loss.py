@@ -19,7 +19,7 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.weights.checkpoint import read_weights
 from tests.basicsr_integration.stock_runs import image_options, stock_options, weights_in
 from tests.models.conftest import model_options
-from tests.training.runs import assert_equal, go_back_to
+from tests.runs.training.runs import assert_equal, go_back_to
 
 TINY = {'type': 'LossNetT', 'num_feat': [4, 4, 4, 4], 'num_feat_classifier': 4}
 LEARNING = {'type': 'DiscriminativeSpaceLoss', 'train_t': True, 'network_t': TINY, 'lr': 1e-2}

@@ -18,7 +18,7 @@ from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.weights.checkpoint import read_checkpoint
 from tests.basicsr_integration.stock_runs import stock_options, weights_in
 from tests.helpers import REPOSITORY, write_options
-from tests.training.runs import assert_equal, go_back_to
+from tests.runs.training.runs import assert_equal, go_back_to
 
 # Runs a module as if the packages that BasicSR does not require were not installed.
 WITHOUT = """

@@ -19,7 +19,7 @@ assert degradations.rgb_to_grayscale(torch.ones(1, 3, 2, 2)).shape == (1, 1, 2, 
 assert all(name in ARCH_REGISTRY for name in ('LossNetT', 'RRN'))
 assert all(f'{name}Loss' in LOSS_REGISTRY for name in ('Huber', 'DiscriminativeSpace', 'LearnedPerceptual', 'LPIPS'))
 assert 'ClipDataset' in DATASET_REGISTRY and 'calculate_tof' in METRIC_REGISTRY and 'FRVSRModel' in MODEL_REGISTRY
-from dlvr_plugin.clips.lmdb_records import RawRecord, encode_raw
+from dlvr_plugin.data.clips.lmdb_records import RawRecord, encode_raw
 assert imfrombytes(RawRecord(encode_raw(np.ones((2, 2, 3), np.uint8)), 'x')).shape == (2, 2, 3)
 """
 SHIM = """

@@ -10,11 +10,11 @@ from basicsr.models.edvr_model import EDVRModel
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside
 from dlvr_plugin.data import ClipDataset
-from dlvr_plugin.evaluation import validation
+from dlvr_plugin.runs.evaluation import validation
 from dlvr_plugin.train import train_pipeline
 from tests.basicsr_integration.stock_runs import stock_options, weights_in
 from tests.helpers import tiny_options, video_test_set, write_options
-from tests.training.runs import assert_equal, go_back_to
+from tests.runs.training.runs import assert_equal, go_back_to
 
 
 @pytest.fixture

@@ -22,7 +22,7 @@ from tests.basicsr_integration.script_runs import (
 )
 from tests.basicsr_integration.stock_runs import weights_in
 from tests.helpers import as_host_model, tiny_options, write_options
-from tests.training.runs import assert_equal
+from tests.runs.training.runs import assert_equal
 
 
 @pytest.fixture

@@ -5,7 +5,7 @@ import cv2
 import numpy as np
 import pytest
 
-from dlvr_plugin.video.reader import read_frames as read_video_frames
+from dlvr_plugin.data.video.reader import read_frames as read_video_frames
 from dlvr_plugin.weights.checkpoint import write_checkpoint
 from dlvr_plugin.weights.description import describe_network
 from tests.tools.restoration.videos import NETWORKS, moving_images, tiny_generator

@@ -11,10 +11,10 @@ from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.clips.clip_reader import ClipReader
-from dlvr_plugin.clips.frame_numbers import missing_numbers
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data import ClipDataset, ClipTestDataset
+from dlvr_plugin.data.clips.clip_reader import ClipReader
+from dlvr_plugin.data.clips.frame_numbers import missing_numbers
 from dlvr_plugin.data.preparation.items import safe_name
 from dlvr_plugin.tools.restoration.discovery import find_sources
 from tests.cli.datasets import check, dataset_options, prepare

@@ -12,9 +12,9 @@ from dlvr_plugin.cli.main import main
 from dlvr_plugin.tools.scoring.evaluated_clips import open_all
 from dlvr_plugin.tools.scoring.evaluation_file import read_evaluation
 from tests.conftest import make_clip
+from tests.data.video.field_videos import FILM, FLAGGED, LOSSLESS, NTSC, weave, write
+from tests.data.video.processing import hdr, prepare
 from tests.helpers import write_video
-from tests.video.field_videos import FILM, FLAGGED, LOSSLESS, NTSC, weave, write
-from tests.video.processing import hdr, prepare
 
 
 @pytest.fixture(autouse=True)

@@ -10,10 +10,10 @@ import pytest
 import torch
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.evaluation.measuring import measure_frame, measurements_of
-from dlvr_plugin.evaluation.protocol import Protocol
 from dlvr_plugin.metrics import METRICS
 from dlvr_plugin.metrics.frames import Frame
+from dlvr_plugin.runs.evaluation.measuring import measure_frame, measurements_of
+from dlvr_plugin.runs.evaluation.protocol import Protocol
 from dlvr_plugin.tools.scoring.evaluation_file import read_evaluation
 from tests.conftest import make_clip
 

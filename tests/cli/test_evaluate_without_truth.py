@@ -13,7 +13,7 @@ from basicsr.utils.matlab_functions import imresize
 
 from dlvr_plugin.cli import figure_frames
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.clips.clip_reader import ClipReader
+from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.metrics import consistency, flicker, sharpness
 from dlvr_plugin.tools.scoring.evaluation_file import read_evaluation
 from tests.conftest import make_clip

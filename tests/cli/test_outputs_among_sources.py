@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.data import ClipDataset, ClipTestDataset
+from dlvr_plugin.data.clips.clip_store import ClipStore
 from tests.cli.datasets import dataset_options
 from tests.command_line import dlvr
 from tests.conftest import make_clip

@@ -7,7 +7,7 @@ import numpy as np
 import pytest
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.clips.clip_store import ClipStore
+from dlvr_plugin.data.clips.clip_store import ClipStore
 from dlvr_plugin.data.realistic import section_reading
 
 REALISTIC = ['--degradation', 'realistic']

@@ -10,13 +10,13 @@ import pytest
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.data.video.probe import probe_video
+from dlvr_plugin.data.video.reader import read_frames
+from dlvr_plugin.data.video.source import VideoSource
 from dlvr_plugin.tools.restoration import pipeline
 from dlvr_plugin.tools.restoration.output import Results, VideoOptions, VideoSegments, choose_container
 from dlvr_plugin.tools.video_writing.encoder import Encoding, VideoWriter, choose_encoding
 from dlvr_plugin.tools.video_writing.encoder_settings import check_quality, encoder_options, find_encoder
-from dlvr_plugin.video.probe import probe_video
-from dlvr_plugin.video.reader import read_frames
-from dlvr_plugin.video.source import VideoSource
 from tests.cli.restore_files import assert_same_video, require, write_model, write_video
 from tests.tools.restoration.videos import moving_images
 

@@ -16,9 +16,9 @@ import torch
 from spandrel.architectures.SPAN import SPAN
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.clips.png_metadata import read_profile, to_srgb, write_png
+from dlvr_plugin.data.clips.png_metadata import read_profile, to_srgb, write_png
+from dlvr_plugin.data.video.reader import read_frames as read_video_frames
 from dlvr_plugin.tools.engine.engine import Engine, to_image
-from dlvr_plugin.video.reader import read_frames as read_video_frames
 from dlvr_plugin.weights.checkpoint import write_checkpoint
 from dlvr_plugin.weights.description import describe_network
 from tests.cli.restore_files import (
@@ -31,13 +31,13 @@ from tests.cli.restore_files import (
     write_model,
     write_video,
 )
-from tests.clips.color_profiles import SWAPPED
+from tests.data.clips.color_profiles import SWAPPED
+from tests.data.video.ffmpeg_videos import ffmpeg
+from tests.data.video.flashes import clicks, write_flashes
 from tests.forkserver import CONTEXT
 from tests.helpers import write_options
 from tests.tools.engine.restoring import restored
 from tests.tools.restoration.videos import NETWORKS, moving_images, tiny_generator
-from tests.video.ffmpeg_videos import ffmpeg
-from tests.video.flashes import clicks, write_flashes
 
 
 def test_default_output_is_written_next_to_the_input(tmp_path):

@@ -9,8 +9,8 @@ import pytest
 
 from dlvr_plugin.cli.main import main
 from tests.cli.restore_files import write_frames, write_model, write_video
+from tests.data.video.ffmpeg_videos import ffmpeg
 from tests.tools.restoration.videos import moving_images
-from tests.video.ffmpeg_videos import ffmpeg
 
 VIDEO_FRAMES = ['00000000.png', '00000001.png']
 

@@ -11,9 +11,9 @@ import pytest
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.tools.engine.engine import Engine, to_image
 from tests.cli.restore_files import leftovers, write_frames, write_model, write_video
+from tests.data.video.ffmpeg_videos import ffmpeg
 from tests.tools.engine.restoring import restored
 from tests.tools.restoration.videos import NETWORKS, moving_images, tiny_generator
-from tests.video.ffmpeg_videos import ffmpeg
 
 
 @pytest.mark.parametrize('name', NETWORKS)

@@ -9,16 +9,16 @@ import numpy as np
 import pytest
 
 from dlvr_plugin.cli.main import main
+from dlvr_plugin.data.video.interlacing import find_interlacing
+from dlvr_plugin.data.video.probe import probe_video
+from dlvr_plugin.data.video.source import VideoSource
 from dlvr_plugin.tools.engine import openvino_backend
 from dlvr_plugin.tools.engine.engine import Engine
 from dlvr_plugin.tools.restoration import autotune, pipeline
 from dlvr_plugin.tools.restoration.scan import find_scenes
-from dlvr_plugin.video.interlacing import find_interlacing
-from dlvr_plugin.video.probe import probe_video
-from dlvr_plugin.video.source import VideoSource
 from tests.cli.restore_files import write_frames, write_model, write_video
+from tests.data.video.ffmpeg_videos import ffmpeg, make_video, pictures
 from tests.tools.restoration.videos import moving_images, tiny_generator
-from tests.video.ffmpeg_videos import ffmpeg, make_video, pictures
 
 
 @pytest.fixture

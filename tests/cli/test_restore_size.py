@@ -11,8 +11,8 @@ import pytest
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.tools.restoration.job import RestoreOptions, TargetSize, needed_scale, result_size
 from tests.cli.restore_files import write_frames, write_model, write_video
+from tests.data.video.ffmpeg_videos import ffmpeg
 from tests.tools.restoration.videos import moving_images
-from tests.video.ffmpeg_videos import ffmpeg
 
 
 @pytest.fixture

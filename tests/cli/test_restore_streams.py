@@ -12,8 +12,8 @@ from dlvr_plugin.tools.restoration import segment_loop
 from dlvr_plugin.tools.restoration.journal import RestoreJournal
 from dlvr_plugin.tools.video_writing import concat
 from tests.cli.restore_files import write_frames, write_model
+from tests.data.video.flashes import write_flashes
 from tests.tools.restoration.videos import moving_images
-from tests.video.flashes import write_flashes
 
 
 @pytest.fixture

@@ -10,9 +10,9 @@ import numpy as np
 import pytest
 
 from dlvr_plugin.cli.main import main, parse
-from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data import ClipDataset, ClipTestDataset, Degradation
+from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.data.preparation import build, source_files
 from dlvr_plugin.data.preparation.items import Processing
 from dlvr_plugin.options.arguments import missing_input

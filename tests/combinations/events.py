@@ -9,10 +9,10 @@ import signal
 from pathlib import Path
 
 from dlvr_plugin.data.clip_test_dataset import RecentFrames
-from dlvr_plugin.training.safeguards import Safeguards
+from dlvr_plugin.runs.training.safeguards import Safeguards
 from tests.combinations.factors import PERIOD, TOTAL_ITER
 from tests.helpers import REPOSITORY
-from tests.training.runs import finish, start, start_together
+from tests.runs.training.runs import finish, start, start_together
 
 LAST_SAFE = TOTAL_ITER - PERIOD  # every event happens after this iteration has been saved
 BROKEN_FRAME = 'val/GT/001/00000002.png'

@@ -19,7 +19,7 @@ from tests.combinations.factors import PERIOD, TOTAL_ITER, at_random, options_of
 from tests.conftest import make_clips
 from tests.gpu.conftest import CAN_SIMULATE, IS_REAL
 from tests.helpers import REPOSITORY, write_options
-from tests.training.runs import assert_equal
+from tests.runs.training.runs import assert_equal
 from tests.warm_python import run_python
 
 pytestmark = [pytest.mark.slow, pytest.mark.posix('signals')]

@@ -13,7 +13,7 @@ from dlvr_plugin.core.random_state import (
     shared_draws,
 )
 from dlvr_plugin.core.shared_generator import shared_generator
-from dlvr_plugin.training.loaders import DataOrder, SeededDataset
+from dlvr_plugin.runs.training.loaders import DataOrder, SeededDataset
 
 
 def draw():

@@ -8,7 +8,7 @@ from torch.utils.data import DataLoader
 
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.data import ClipDataset
-from dlvr_plugin.training.loaders import DataOrder, ResumableSampler, SeededDataset
+from dlvr_plugin.runs.training.loaders import DataOrder, ResumableSampler, SeededDataset
 from tests.data.conftest import assert_same, draw, options
 from tests.helpers import tiny_options
 from tests.options.checking import refusal

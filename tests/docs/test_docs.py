@@ -12,10 +12,10 @@ import pytest
 import yaml
 from basicsr.utils import registry
 
-from dlvr_plugin.evaluation.protocol import Protocol
 from dlvr_plugin.metrics import METRICS
 from dlvr_plugin.options.yaml_reader import read_file
-from dlvr_plugin.run_checks.option_values import find_problems
+from dlvr_plugin.runs.checks.option_values import find_problems
+from dlvr_plugin.runs.evaluation.protocol import Protocol
 from dlvr_plugin.tools.sweep.cases import make_plan
 from dlvr_plugin.tools.sweep.sweep_file import read_sweep_file
 from tests.docs.commands import COMMAND_FLAGS, PARSERS, WITH_PLUGIN, accept, run

@@ -13,7 +13,7 @@ from dlvr_plugin.core.errors import InvalidValueError, UserError
 from dlvr_plugin.losses import LearnedPerceptualLoss
 from tests.helpers import REPOSITORY
 from tests.method.calls import pair, state_of
-from tests.training.runs import assert_equal
+from tests.runs.training.runs import assert_equal
 
 
 @pytest.mark.parametrize(

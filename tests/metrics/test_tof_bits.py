@@ -3,9 +3,9 @@
 import cv2
 import pytest
 
-from dlvr_plugin.clips.clip_reader import ClipReader
-from dlvr_plugin.evaluation.protocol import Protocol
+from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.metrics import tof
+from dlvr_plugin.runs.evaluation.protocol import Protocol
 from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
 from tests.warm_python import run_python
 

@@ -12,8 +12,8 @@ from torch import nn
 
 from dlvr_plugin.core.errors import DivergenceError
 from dlvr_plugin.method.paper.loss_network import windows
-from dlvr_plugin.training.precision import Precision
-from dlvr_plugin.training.updates import GuardedUpdates
+from dlvr_plugin.runs.training.precision import Precision
+from dlvr_plugin.runs.training.updates import GuardedUpdates
 from tests.helpers import as_adversarial, as_host_model
 from tests.models.conftest import model_options, sample
 from tests.models.host_classes import options_over, own_hosts  # noqa: F401

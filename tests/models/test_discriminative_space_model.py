@@ -231,7 +231,7 @@ def test_loss_network_is_not_built_for_inference():
     ],
 )
 def test_build_model_rejects_invalid_options(change, message):
-    """The checks that the commands run before training are tested in ``training/test_refused_runs.py``."""
+    """The checks that the commands run before training are tested in ``runs/training/test_refused_runs.py``."""
     opt = model_options()
     for key, value in change.items():
         section = opt['train'] if key.startswith('train.') else opt

@@ -7,8 +7,8 @@ import torch
 from basicsr.models import build_model
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.training.precision import Precision
-from dlvr_plugin.training.updates import GuardedUpdates
+from dlvr_plugin.runs.training.precision import Precision
+from dlvr_plugin.runs.training.updates import GuardedUpdates
 from tests.models.conftest import sample
 from tests.models.host_classes import options_over, own_hosts  # noqa: F401
 

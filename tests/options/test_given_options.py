@@ -12,7 +12,7 @@ from dlvr_plugin.options.problems import OptionsError
 from dlvr_plugin.options.run import run_options
 from dlvr_plugin.options.sections import Variants
 from dlvr_plugin.options.yaml_reader import Document, read_file
-from dlvr_plugin.run_checks.option_values import check_options
+from dlvr_plugin.runs.checks.option_values import check_options
 from tests.helpers import REPOSITORY, as_in_the_paper
 
 FILE = REPOSITORY / 'options/demo/2_discriminative_space.yml'

@@ -8,8 +8,8 @@ import numpy as np
 import pytest
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.data import ClipDataset
+from dlvr_plugin.data.clips.clip_store import ClipStore
 from tests.cli.restore_files import write_model
 from tests.helpers import read_options, write_options
 

@@ -8,7 +8,7 @@ import pytest
 
 from dlvr_plugin.core.typed_values import json_schema_of
 from dlvr_plugin.options.yaml_reader import read_file
-from dlvr_plugin.run_checks.option_values import find_problems
+from dlvr_plugin.runs.checks.option_values import find_problems
 from tests.helpers import OPTION_FILES, REPOSITORY
 from tests.warm_python import run_python
 

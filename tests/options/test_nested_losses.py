@@ -7,8 +7,8 @@ from jsonschema import Draft202012Validator
 
 from dlvr_plugin.options.problems import OptionsError
 from dlvr_plugin.options.yaml_reader import read_text
-from dlvr_plugin.run_checks.loss_options import find_drowned_losses, find_loop_arguments
-from dlvr_plugin.run_checks.option_values import check_options, find_warnings
+from dlvr_plugin.runs.checks.loss_options import find_drowned_losses, find_loop_arguments
+from dlvr_plugin.runs.checks.option_values import check_options, find_warnings
 from dlvr_plugin.tools.scaffold.schema_export import options_json_schema
 from tests.options.checking import lines
 from tests.options.examples import read

@@ -5,7 +5,7 @@ from copy import deepcopy
 import pytest
 
 from dlvr_plugin.options.yaml_reader import read_file
-from dlvr_plugin.run_checks.option_values import find_problems
+from dlvr_plugin.runs.checks.option_values import find_problems
 from tests.helpers import OPTION_FILES
 
 

@@ -21,7 +21,7 @@ from dlvr_plugin.options.problems import Problem
 from dlvr_plugin.options.registered import optimizers
 from dlvr_plugin.options.sections import Option
 from dlvr_plugin.options.yaml_reader import read_file
-from dlvr_plugin.run_checks.option_values import find_problems
+from dlvr_plugin.runs.checks.option_values import find_problems
 from tests.helpers import REPOSITORY
 
 DISCRIMINATIVE_SPACE = REPOSITORY / 'options/train/EDVR/train_EDVR_M_x4_SR_REDS_DiscriminativeSpace.yml'

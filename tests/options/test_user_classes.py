@@ -11,7 +11,7 @@ from dlvr_plugin import train as train_command
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.user_modules import load_user_classes
 from dlvr_plugin.options.problems import dotted
-from dlvr_plugin.run_checks.option_values import find_problems
+from dlvr_plugin.runs.checks.option_values import find_problems
 from dlvr_plugin.weights.checkpoint import write_checkpoint
 from dlvr_plugin.weights.description import describe_network
 from tests.cli.restore_files import read_frames, write_frames

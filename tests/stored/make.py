@@ -124,7 +124,7 @@ def write_clips(folder: Path, size: int) -> None:
 
 def make_all(is_first: bool) -> None:
     """Create all artifacts in the current folder. Pass ``is_first`` for 0.1.0, which had fewer formats."""
-    stores = 'data.store_writer' if is_first else 'clips.store_writer'
+    stores = 'data.store_writer' if is_first else 'data.clips.store_writer'
     import_module(f'dlvr_plugin.{stores}')._COMMIT_BYTES = 1  # commit after every frame
     for target in ('half.lmdb', 'half'):
         run('data', 'prepare', 'gt', target, '--jobs', '1', killed_in=f'{stores}.StoreWriter.put', times=2)

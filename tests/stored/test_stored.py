@@ -14,13 +14,14 @@ import torch
 
 from dlvr_plugin import train
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.filesystem.outputs import MANIFEST
+from dlvr_plugin.data.clips.clip_store import ClipStore
 from dlvr_plugin.tools.scoring.evaluation_file import read_evaluation
 from dlvr_plugin.tools.sweep.cases import make_plan
 from dlvr_plugin.tools.sweep.measure_run import measure_run
 from dlvr_plugin.tools.sweep.recorded_runs import join_recorded
 from dlvr_plugin.tools.sweep.sweep_file import read_sweep_file
+from dlvr_plugin.weights.model_zoo import is_model_name, resolve_weights
 from tests.stored.make import PLACE, answer_all
 
 HERE = Path(__file__).parent
@@ -145,3 +146,9 @@ def test_legacy_user_study_can_be_resumed(release, capsys):
         assert re.search(rf'\b2 invited\D+{answered}\b', capsys.readouterr().out)
         if answered == 1:
             answer_all(Path('study'), 1)
+
+
+def test_former_path_of_a_bundled_model_still_names_it():
+    former = '/site-packages/dlvr_plugin/inference/bundled/footage.safetensors'
+    assert resolve_weights(former) == resolve_weights('footage')
+    assert is_model_name(former)

@@ -10,12 +10,12 @@ import torch
 
 from dlvr_plugin.basicsr_integration.patch import patches, replace_everywhere
 from dlvr_plugin.basicsr_integration.patches.unicode_paths import UnicodeOpenCV
-from dlvr_plugin.clips.images import decode_image
-from dlvr_plugin.clips.lmdb_records import find_cut
 from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import check_regular
 from dlvr_plugin.core.wrappers import Function
+from dlvr_plugin.data.clips.images import decode_image
+from dlvr_plugin.data.clips.lmdb_records import find_cut
 
 data_util, reds_dataset = from_basicsr('data.data_util'), from_basicsr('data.reds_dataset')
 PrefetchGenerator = from_basicsr('data.prefetch_dataloader', 'PrefetchGenerator')

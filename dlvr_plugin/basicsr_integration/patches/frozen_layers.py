@@ -9,7 +9,7 @@ from torch import nn
 from dlvr_plugin.archs.memory_format import convert_to_channels_last
 from dlvr_plugin.core.wrappers import Function, wrap
 from dlvr_plugin.options.capabilities import capabilities_of
-from dlvr_plugin.training.freezing import freeze_generator
+from dlvr_plugin.runs.training.freezing import freeze_generator
 
 
 @functools.cache

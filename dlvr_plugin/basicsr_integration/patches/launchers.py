@@ -11,7 +11,7 @@ from dlvr_plugin.basicsr_integration.patch import Patch
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.run_devices import gpus_of_run
 from dlvr_plugin.core.system import unused_gpu_problem
-from dlvr_plugin.training import slurm
+from dlvr_plugin.runs.training import slurm
 
 
 def init_dist_pytorch(backend: str = 'nccl', **kwargs: Any) -> None:

@@ -8,7 +8,7 @@ from typing import Any
 from dlvr_plugin.basicsr_integration.patches import unused_losses
 from dlvr_plugin.core.basicsr_api import from_basicsr, get_logger, is_missing, source_of
 from dlvr_plugin.options.capabilities import decide_capabilities
-from dlvr_plugin.run_checks.loss_options import warn_of_drowned_losses
+from dlvr_plugin.runs.checks.loss_options import warn_of_drowned_losses
 
 
 @functools.cache

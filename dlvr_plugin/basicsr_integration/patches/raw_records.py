@@ -15,11 +15,11 @@ import lmdb
 import numpy as np
 
 from dlvr_plugin.basicsr_integration.patch import replace_everywhere
-from dlvr_plugin.clips.lmdb_records import RawRecord, RecordMap, is_raw, open_environment, prefetch
 from dlvr_plugin.core.basicsr_api import from_basicsr, hash_source, is_missing
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.stock_functions import stock_hash
 from dlvr_plugin.core.wrappers import Function, wrap
+from dlvr_plugin.data.clips.lmdb_records import RawRecord, RecordMap, is_raw, open_environment, prefetch
 
 reds_dataset, img_util = from_basicsr('data.reds_dataset'), from_basicsr('utils.img_util')
 LmdbBackend = from_basicsr('utils.file_client', 'LmdbBackend')

@@ -8,9 +8,9 @@ from basicsr.utils.dist_util import master_only
 
 from dlvr_plugin.basicsr_integration.patch import Patch
 from dlvr_plugin.core.basicsr_api import from_basicsr
-from dlvr_plugin.training.processes import check_same_start
-from dlvr_plugin.training.protocols import WARM_UPS
-from dlvr_plugin.training.resume import keep_option_file
+from dlvr_plugin.runs.training.processes import check_same_start
+from dlvr_plugin.runs.training.protocols import WARM_UPS
+from dlvr_plugin.runs.training.resume import keep_option_file
 from dlvr_plugin.weights.training_state import load_resume_state, states_in
 
 train = from_basicsr('train')

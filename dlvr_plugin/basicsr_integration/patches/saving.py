@@ -15,7 +15,7 @@ from dlvr_plugin.basicsr_integration.patch import Patch, patches
 from dlvr_plugin.basicsr_integration.patches.loss_states import additions_to_state
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.wrappers import Function
-from dlvr_plugin.run_checks.loaded_tensors import record_load
+from dlvr_plugin.runs.checks.loaded_tensors import record_load
 from dlvr_plugin.weights.checkpoint import read_checkpoint, write_checkpoint
 from dlvr_plugin.weights.description import DESCRIPTION, describe_network, name_checkpoint
 from dlvr_plugin.weights.foreign_names import with_basicsr_names

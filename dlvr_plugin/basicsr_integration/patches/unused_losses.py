@@ -1,4 +1,4 @@
-"""Connects ``run_checks.loss_use`` and ``training.loss_log`` to any script's loop, by wrapping its model's methods."""
+"""Connects the check for unused losses and the loss log to any script's loop, by wrapping its model's methods."""
 
 import atexit
 import functools
@@ -10,9 +10,9 @@ from typing import Any
 
 from dlvr_plugin.core.run_resources import RUN_RESOURCES
 from dlvr_plugin.core.wrappers import Function, name_arguments, wrap
-from dlvr_plugin.run_checks.loss_sections import LossSection, find_loss_sections
-from dlvr_plugin.run_checks.loss_use import LossUse
-from dlvr_plugin.training.loss_log import log_learning_rates, loss_values
+from dlvr_plugin.runs.checks.loss_sections import LossSection, find_loss_sections
+from dlvr_plugin.runs.checks.loss_use import LossUse
+from dlvr_plugin.runs.training.loss_log import log_learning_rates, loss_values
 
 _message_logger: Function = type(None)  # returns the script's MessageLogger while it exists
 

@@ -21,7 +21,7 @@ from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
 from dlvr_plugin.options.output_paths import resolve_output_paths
 from dlvr_plugin.options.problems import KeyPath, OptionsError, value_at
 from dlvr_plugin.options.yaml_reader import Document, decode_options, force, read_file, read_text
-from dlvr_plugin.run_checks.option_values import check_options, find_problems, is_training, refuse
+from dlvr_plugin.runs.checks.option_values import check_options, find_problems, is_training, refuse
 
 
 class TolerantOptions(GivenOptions):

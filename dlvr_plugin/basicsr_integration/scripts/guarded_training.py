@@ -1,4 +1,4 @@
-"""Connects ``training.safeguards`` to the calls that BasicSR's unmodified training loop makes."""
+"""Connects ``runs.training.safeguards`` to the calls that BasicSR's unmodified training loop makes."""
 
 import inspect
 from collections.abc import Callable, Iterator
@@ -15,12 +15,12 @@ from dlvr_plugin.basicsr_integration.scripts.command_line import TolerantOptions
 from dlvr_plugin.basicsr_integration.scripts.seeded_training import SeededTraining
 from dlvr_plugin.core.errors import DivergenceError, StopRequested
 from dlvr_plugin.core.wrappers import wrap
-from dlvr_plugin.evaluation.validation import validate
 from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.options.run_options import RunOptions
-from dlvr_plugin.training.loaders import protect_workers, starting_workers, without_racing_thread
-from dlvr_plugin.training.position import Position
-from dlvr_plugin.training.safeguards import DIVERGENCE_ADVICE, Safeguards
+from dlvr_plugin.runs.evaluation.validation import validate
+from dlvr_plugin.runs.training.loaders import protect_workers, starting_workers, without_racing_thread
+from dlvr_plugin.runs.training.position import Position
+from dlvr_plugin.runs.training.safeguards import DIVERGENCE_ADVICE, Safeguards
 
 
 class GuardedTraining:

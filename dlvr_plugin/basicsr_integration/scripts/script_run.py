@@ -49,15 +49,13 @@ from dlvr_plugin.core.stock_functions import stock_hash
 from dlvr_plugin.core.user_modules import load_user_classes
 from dlvr_plugin.core.wrappers import Function, wrap
 from dlvr_plugin.data.clip_frames import disable_clip_caches
-from dlvr_plugin.evaluation.validation import validate_in_place_of
-from dlvr_plugin.evaluation.validation_metrics import load_metrics
 from dlvr_plugin.options.arguments import check_launcher
 from dlvr_plugin.options.capabilities import Capabilities, capabilities_of, decide_capabilities
 from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
 from dlvr_plugin.options.output_paths import resolve_output_paths
-from dlvr_plugin.run_checks.built_losses import explaining_loss_options
-from dlvr_plugin.run_checks.loss_sections import find_loss_sections
-from dlvr_plugin.run_checks.stages import (
+from dlvr_plugin.runs.checks.built_losses import explaining_loss_options
+from dlvr_plugin.runs.checks.loss_sections import find_loss_sections
+from dlvr_plugin.runs.checks.stages import (
     Pairs,
     build_explained_dataset,
     check_start,
@@ -66,10 +64,12 @@ from dlvr_plugin.run_checks.stages import (
     warn_of_drowned_losses,
     warn_of_wrong_arguments,
 )
-from dlvr_plugin.training.determinism import chosen_algorithms
-from dlvr_plugin.training.finite_tensors import FiniteTensors
-from dlvr_plugin.training.freezing import finish_freezing
-from dlvr_plugin.training.progress import init_wandb_logger
+from dlvr_plugin.runs.evaluation.validation import validate_in_place_of
+from dlvr_plugin.runs.evaluation.validation_metrics import load_metrics
+from dlvr_plugin.runs.training.determinism import chosen_algorithms
+from dlvr_plugin.runs.training.finite_tensors import FiniteTensors
+from dlvr_plugin.runs.training.freezing import finish_freezing
+from dlvr_plugin.runs.training.progress import init_wandb_logger
 from dlvr_plugin.weights.held_losses import learned_losses_of
 from dlvr_plugin.weights.training_state import remove_old_states
 

@@ -6,8 +6,8 @@ from typing import Any
 
 from torch.utils.data import Sampler
 
-from dlvr_plugin.training.loaders import DataOrder, Place, ResumableSampler, SeededDataset
-from dlvr_plugin.training.position import Position
+from dlvr_plugin.runs.training.loaders import DataOrder, Place, ResumableSampler, SeededDataset
+from dlvr_plugin.runs.training.position import Position
 
 
 class SeededTraining(Sampler[Place]):

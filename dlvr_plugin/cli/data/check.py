@@ -62,8 +62,8 @@ def run(args: argparse.Namespace) -> int:
     """Run the checks, print the findings as a table, and return 1 if there are errors."""
     from dlvr_plugin.basicsr_integration import apply_patches
     from dlvr_plugin.cli.data.set_checks import SetChecks, check_use
-    from dlvr_plugin.clips.folder_contents import reject_videos
     from dlvr_plugin.data.clip_dataset_options import list_roots
+    from dlvr_plugin.data.clips.folder_contents import reject_videos
 
     if args.fix and os.path.lexists(args.fix):
         raise FileExistsError(f'--fix: {args.fix} already exists. Choose a different name.')
@@ -109,7 +109,7 @@ def _print_findings(findings: 'list[Finding]', reports: 'list[StoreReport]', ima
 
 
 def _write_usable(path: Path, report: 'StoreReport', findings: 'list[Finding]') -> None:
-    from dlvr_plugin.clips.clip_store import format_meta_line
+    from dlvr_plugin.data.clips.clip_store import format_meta_line
 
     broken = {finding.clip for finding in findings if finding.level == 'error'}
     if report.store is None or None in broken:

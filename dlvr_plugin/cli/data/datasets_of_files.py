@@ -10,7 +10,7 @@ from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
 from dlvr_plugin.options.output_paths import resolve_output_paths
 from dlvr_plugin.options.user_classes import load_classes_of
 from dlvr_plugin.options.yaml_reader import read_file
-from dlvr_plugin.run_checks.option_values import check_types, is_training, refuse
+from dlvr_plugin.runs.checks.option_values import check_types, is_training, refuse
 
 
 def read_datasets(path: Path, imports: Sequence[str] = ()) -> Iterator[tuple[str, int, dict[str, Any]]]:

@@ -10,8 +10,8 @@ from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.workers import load_items
 from dlvr_plugin.data.preparation.integrity import Finding
-from dlvr_plugin.run_checks.dataset_layout import build_checked_dataset
-from dlvr_plugin.run_checks.sample_errors import name_sample, read_sample
+from dlvr_plugin.runs.checks.dataset_layout import build_checked_dataset
+from dlvr_plugin.runs.checks.sample_errors import name_sample, read_sample
 
 IMAGE_DATASETS = ('PairedImageDataset', 'RealESRGANPairedDataset', 'SingleImageDataset')
 

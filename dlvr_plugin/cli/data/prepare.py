@@ -214,8 +214,8 @@ def run(args: argparse.Namespace) -> None:
 
 def _find_skipped(args: argparse.Namespace) -> dict[Path, list[Path]]:
     """Return the outputs of ``dlvr restore`` in each source. An output with a partner in the other source is used."""
-    from dlvr_plugin.clips.clip_folders import list_visible
-    from dlvr_plugin.clips.own_outputs import skip_restored
+    from dlvr_plugin.data.clips.clip_folders import list_visible
+    from dlvr_plugin.data.clips.own_outputs import skip_restored
 
     roots, paired = [root for root in (args.source, args.lq_source) if root], set[str]()
     if args.lq_source and args.lq_source != args.source and all(root.is_dir() for root in roots):
@@ -266,9 +266,9 @@ def _require(*sources: Path | None) -> None:
 
 def _check_settings(job: _Job) -> None:
     """Raise FileExistsError if a complete dataset has other settings. A moved source is compared later, by content."""
-    from dlvr_plugin.clips.dataset_origin import SOURCE_FILES, locate, read_description
-    from dlvr_plugin.clips.store_writer import StoreWriter, check_replaceable
     from dlvr_plugin.core.typed_values import as_yaml
+    from dlvr_plugin.data.clips.dataset_origin import SOURCE_FILES, locate, read_description
+    from dlvr_plugin.data.clips.store_writer import StoreWriter, check_replaceable
     from dlvr_plugin.data.preparation.build import describe_store
 
     root, target, processing, selection = job
@@ -356,8 +356,8 @@ def _lq_jobs(args: argparse.Namespace) -> list[_Job]:
 
 def _check_kind_of_source(args: argparse.Namespace) -> None:
     """Reject the flags that do not apply to a source of frames or single images."""
-    from dlvr_plugin.clips.clip_store import ClipStore
-    from dlvr_plugin.clips.folder_contents import find_videos
+    from dlvr_plugin.data.clips.clip_store import ClipStore
+    from dlvr_plugin.data.clips.folder_contents import find_videos
 
     if find_videos(args.source, args.without[args.source]):
         return
@@ -420,8 +420,8 @@ def _check_pairs(args: argparse.Namespace, lq_subfolder: str) -> None:
 
     Preparing a dataset can take hours, so mismatches are reported up front.
     """
-    from dlvr_plugin.clips.clip_store import ClipStore, check_pair
-    from dlvr_plugin.clips.folder_contents import has_videos
+    from dlvr_plugin.data.clips.clip_store import ClipStore, check_pair
+    from dlvr_plugin.data.clips.folder_contents import has_videos
 
     if videos := next(filter(has_videos, (args.source, args.lq_source)), None):
         raise InvalidValueError(

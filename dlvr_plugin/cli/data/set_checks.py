@@ -7,12 +7,12 @@ from typing import Any
 
 from dlvr_plugin.cli.data.datasets_of_files import read_datasets
 from dlvr_plugin.cli.data.image_set_checks import IMAGE_DATASETS, check_image_set
-from dlvr_plugin.clips.clip_reader import ClipReader
-from dlvr_plugin.clips.clip_store import ClipStore, read_meta_info
 from dlvr_plugin.core.errors import DataError, UserError
 from dlvr_plugin.data import ClipTestDataset
 from dlvr_plugin.data.clip_dataset_options import list_roots
 from dlvr_plugin.data.clip_lists import read_clip_names
+from dlvr_plugin.data.clips.clip_reader import ClipReader
+from dlvr_plugin.data.clips.clip_store import ClipStore, read_meta_info
 from dlvr_plugin.data.preparation.integrity import (
     Finding,
     StoreReport,

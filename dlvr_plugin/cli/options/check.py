@@ -42,7 +42,7 @@ def run(args: argparse.Namespace) -> int:
     from dlvr_plugin.options.problems import OptionsError
     from dlvr_plugin.options.user_classes import load_classes_of
     from dlvr_plugin.options.yaml_reader import force, read_file
-    from dlvr_plugin.run_checks.option_values import check_options, find_warnings, is_training
+    from dlvr_plugin.runs.checks.option_values import check_options, find_warnings, is_training
 
     apply_patches()
     speedups.install()
@@ -80,8 +80,8 @@ def _dry_run_errors(document: 'Document', root: Path, warnings: list[str]) -> li
     """
     from dlvr_plugin.options.capabilities import decide_capabilities
     from dlvr_plugin.options.problems import OptionsError
-    from dlvr_plugin.pipelines.dry_run import find_start_warnings
-    from dlvr_plugin.run_checks.option_values import is_training
+    from dlvr_plugin.runs.checks.option_values import is_training
+    from dlvr_plugin.runs.pipelines.dry_run import find_start_warnings
 
     try:
         warnings += [f'{document.name}: {each}' for each in find_start_warnings(document, root)]

@@ -105,10 +105,10 @@ def run(args: argparse.Namespace) -> None:
     """Write the option files, and print the commands that run them."""
     from dlvr_plugin.basicsr_integration import apply_patches
     from dlvr_plugin.basicsr_integration.patches import speedups
-    from dlvr_plugin.clips.folder_contents import reject_videos
     from dlvr_plugin.core.filesystem.files import free_name, write_atomic
     from dlvr_plugin.core.filesystem.outputs import check_output
     from dlvr_plugin.core.project_root import project_root
+    from dlvr_plugin.data.clips.folder_contents import reject_videos
     from dlvr_plugin.tools.scaffold.dataset_sections import Clips
     from dlvr_plugin.tools.scaffold.next_steps import list_commands
     from dlvr_plugin.tools.scaffold.option_files import check_new, make_texts, write_texts
@@ -160,8 +160,8 @@ def run(args: argparse.Namespace) -> None:
 
 def suggest_command(gt: Path, lq: Path | None) -> str:
     """Return the command that generates option files for prepared datasets. Raise UserError if it would fail."""
-    from dlvr_plugin.clips.dataset_origin import check_ground_truth
     from dlvr_plugin.core.filesystem.files import free_name
+    from dlvr_plugin.data.clips.dataset_origin import check_ground_truth
     from dlvr_plugin.tools.scaffold.dataset_sections import Clips
     from dlvr_plugin.tools.scaffold.option_files import make_texts
 
@@ -194,7 +194,7 @@ def _check_model_scale(args: argparse.Namespace, scale: int | None) -> None:
 
 
 def _scale_of(gt: Path, lq: Path) -> int:
-    from dlvr_plugin.clips.clip_store import ClipStore
+    from dlvr_plugin.data.clips.clip_store import ClipStore
 
     gt_store, lq_store = ClipStore(gt), ClipStore(lq)
     lq_store.name_images_like(gt_store.clips)
@@ -215,7 +215,7 @@ def _find_data_problem(path: Path, net: 'nn.Module | None') -> str | None:
     from dlvr_plugin.core.system import has_usable_gpu
     from dlvr_plugin.data import ClipDataset, ClipTestDataset
     from dlvr_plugin.options.yaml_reader import read_file
-    from dlvr_plugin.run_checks.starting_point import check_starting_point
+    from dlvr_plugin.runs.checks.starting_point import check_starting_point
 
     options, level = read_file(path).value, LOG.level
     LOG.setLevel(logging.WARNING)  # the degradation has already been logged
@@ -258,9 +258,9 @@ def _check_flags(args: argparse.Namespace) -> None:
 
 def _prepare_data(clips: 'Clips', scale: int) -> None:
     """Log the source of the low-quality frames, report unsuitable or stale data, and save the validation frames."""
-    from dlvr_plugin.clips.clip_store import ClipStore
-    from dlvr_plugin.clips.dataset_origin import check_ground_truth
-    from dlvr_plugin.clips.unrelated_frames import describe_unrelated
+    from dlvr_plugin.data.clips.clip_store import ClipStore
+    from dlvr_plugin.data.clips.dataset_origin import check_ground_truth
+    from dlvr_plugin.data.clips.unrelated_frames import describe_unrelated
     from dlvr_plugin.tools.scaffold.dataset_sections import store_validation
 
     store = ClipStore(clips.gt)
@@ -283,8 +283,8 @@ def _prepare_data(clips: 'Clips', scale: int) -> None:
 def _finetune(args: argparse.Namespace, clips: 'Clips') -> 'tuple[dict[Path, str], nn.Module]':
     """Return the fine-tuning files as ``{path: content}`` and the starting model. Warn about harmful settings."""
     from dlvr_plugin.core.project_root import project_root
-    from dlvr_plugin.inference.loading import check_kind
     from dlvr_plugin.options.yaml_reader import read_text
+    from dlvr_plugin.runs.inference.loading import check_kind
     from dlvr_plugin.tools.engine.bundled_models import find_model
     from dlvr_plugin.tools.engine.model_files import load_model
     from dlvr_plugin.tools.scaffold.advice import find_risks, known_degradation

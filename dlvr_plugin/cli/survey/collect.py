@@ -49,7 +49,7 @@ def run(args: argparse.Namespace) -> int:
 
 def _list_files(paths: list[Path]) -> Iterator[Path]:
     """Yield the given files, and the possible answer files in folders. Browsers and mail programs alter extensions."""
-    from dlvr_plugin.clips.folder_contents import list_below, walk_sources
+    from dlvr_plugin.data.clips.folder_contents import list_below, walk_sources
 
     for path in paths:
         if not path.is_dir():

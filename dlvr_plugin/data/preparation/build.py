@@ -16,24 +16,24 @@ import cv2
 import numpy as np
 from basicsr.utils import get_root_logger
 
-from dlvr_plugin.clips.clip_folders import list_folders
-from dlvr_plugin.clips.clip_store import ClipStore, format_meta_line
-from dlvr_plugin.clips.dataset_origin import (
-    GROUND_TRUTH,
-    SOURCE_FILES,
-    compare_ground_truth,
-    describe_ground_truth,
-    ground_truth_of,
-)
-from dlvr_plugin.clips.images import write_image
-from dlvr_plugin.clips.own_outputs import skip_restored
-from dlvr_plugin.clips.store_writer import StoreWriter, check_replaceable, has_ascii_names, read_warnings
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.files import atomic_folder, partial_path, write_atomic
 from dlvr_plugin.core.filesystem.outputs import check_not_input
 from dlvr_plugin.core.platforms import relative_path
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.workers import load_items
+from dlvr_plugin.data.clips.clip_folders import list_folders
+from dlvr_plugin.data.clips.clip_store import ClipStore, format_meta_line
+from dlvr_plugin.data.clips.dataset_origin import (
+    GROUND_TRUTH,
+    SOURCE_FILES,
+    compare_ground_truth,
+    describe_ground_truth,
+    ground_truth_of,
+)
+from dlvr_plugin.data.clips.images import write_image
+from dlvr_plugin.data.clips.own_outputs import skip_restored
+from dlvr_plugin.data.clips.store_writer import StoreWriter, check_replaceable, has_ascii_names, read_warnings
 from dlvr_plugin.data.degradations import Degradation
 from dlvr_plugin.data.preparation.demo_clips import DEMO_CLIPS, load_photograph, render_clip
 from dlvr_plugin.data.preparation.frame_sources import ClipFrames, VideoFrames, find_source

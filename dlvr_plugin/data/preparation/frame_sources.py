@@ -10,13 +10,13 @@ from typing import Any
 import numpy as np
 from torch.utils.data import Dataset
 
-from dlvr_plugin.clips.clip_folders import list_frames, log_once
-from dlvr_plugin.clips.clip_store import Clip, ClipStore, check_gaps
-from dlvr_plugin.clips.folder_contents import find_videos, list_below
-from dlvr_plugin.clips.images import read_size
-from dlvr_plugin.clips.store_writer import encode_frame, short_digest
 from dlvr_plugin.core.choices import Codec
 from dlvr_plugin.core.errors import DataError, InvalidValueError
+from dlvr_plugin.data.clips.clip_folders import list_frames, log_once
+from dlvr_plugin.data.clips.clip_store import Clip, ClipStore, check_gaps
+from dlvr_plugin.data.clips.folder_contents import find_videos, list_below
+from dlvr_plugin.data.clips.images import read_size
+from dlvr_plugin.data.clips.store_writer import encode_frame, short_digest
 from dlvr_plugin.data.degradations import Degradation
 from dlvr_plugin.data.preparation.items import (
     SAMPLED_FRAMES,
@@ -28,7 +28,7 @@ from dlvr_plugin.data.preparation.items import (
     unique_names,
 )
 from dlvr_plugin.data.preparation.video_source import SceneChoice, VideoFrames
-from dlvr_plugin.video.reading import VideoReading
+from dlvr_plugin.data.video.reading import VideoReading
 
 
 class ClipFrames(Dataset[list[Item]]):

@@ -15,23 +15,23 @@ import numpy as np
 from lmdb.verify import VerifyError, verify
 from torch.utils.data import Dataset
 
-from dlvr_plugin.clips.clip_store import Clip, ClipStore, check_pair, describe_missing, read_records
-from dlvr_plugin.clips.dataset_origin import compare_ground_truth, read_description
-from dlvr_plugin.clips.folder_contents import list_below, reject_videos
-from dlvr_plugin.clips.lmdb_records import RawRecord, open_environment
-from dlvr_plugin.clips.own_outputs import find_restored
-from dlvr_plugin.clips.store_writer import read_warnings
-from dlvr_plugin.clips.unrelated_frames import describe_unrelated
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import check_regular
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.workers import load_items
+from dlvr_plugin.data.clips.clip_store import Clip, ClipStore, check_pair, describe_missing, read_records
+from dlvr_plugin.data.clips.dataset_origin import compare_ground_truth, read_description
+from dlvr_plugin.data.clips.folder_contents import list_below, reject_videos
+from dlvr_plugin.data.clips.lmdb_records import RawRecord, open_environment
+from dlvr_plugin.data.clips.own_outputs import find_restored
+from dlvr_plugin.data.clips.store_writer import read_warnings
+from dlvr_plugin.data.clips.unrelated_frames import describe_unrelated
 from dlvr_plugin.data.degradations import centered_gaussian_kernel, gaussian_kernel
 from dlvr_plugin.data.preparation.items import safe_name
 from dlvr_plugin.data.preparation.noise_level import HIGH_NOISE, measure_noise
 from dlvr_plugin.data.preparation.source_files import compare_source
+from dlvr_plugin.data.video.interlacing import looks_combed
 from dlvr_plugin.ops.resize import bicubic_kernel
-from dlvr_plugin.video.interlacing import looks_combed
 
 _PATCH = 48  # size of the low-quality patches that are compared
 _REACH = 2  # largest shift to search for, in low-quality pixels

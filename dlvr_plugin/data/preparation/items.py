@@ -8,9 +8,9 @@ from pathlib import Path
 import numpy as np
 from basicsr.utils import get_root_logger
 
-from dlvr_plugin.clips.store_writer import EncodedFrame, encode_frame
 from dlvr_plugin.core.choices import Codec
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.data.clips.store_writer import EncodedFrame, encode_frame
 from dlvr_plugin.data.degradations import Degradation, degrade_images
 from dlvr_plugin.data.realistic.stored_copies import StoredCopy
 

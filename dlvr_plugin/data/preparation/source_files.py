@@ -11,15 +11,15 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from dlvr_plugin.clips.clip_store import ClipStore
-from dlvr_plugin.clips.dataset_origin import PIXELS, REBUILD, SOURCE_FILES, Doubt, locate, read_description
-from dlvr_plugin.clips.folder_contents import find_videos
-from dlvr_plugin.clips.lmdb_records import RawRecord
-from dlvr_plugin.clips.own_outputs import skip_restored
-from dlvr_plugin.clips.store_writer import short_digest, stamp_files
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.core.progress_bar import progress_bar
+from dlvr_plugin.data.clips.clip_store import ClipStore
+from dlvr_plugin.data.clips.dataset_origin import PIXELS, REBUILD, SOURCE_FILES, Doubt, locate, read_description
+from dlvr_plugin.data.clips.folder_contents import find_videos
+from dlvr_plugin.data.clips.lmdb_records import RawRecord
+from dlvr_plugin.data.clips.own_outputs import skip_restored
+from dlvr_plugin.data.clips.store_writer import short_digest, stamp_files
 from dlvr_plugin.data.preparation.frame_sources import choose_clips, choose_scenes
 
 _MOST_LISTED = 3

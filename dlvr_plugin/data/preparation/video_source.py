@@ -8,9 +8,9 @@ from typing import NamedTuple
 import numpy as np
 from torch.utils.data import IterableDataset, get_worker_info
 
-from dlvr_plugin.clips.store_writer import encode_frame
 from dlvr_plugin.core.choices import Codec
 from dlvr_plugin.core.errors import DataError, InvalidValueError
+from dlvr_plugin.data.clips.store_writer import encode_frame
 from dlvr_plugin.data.preparation.items import (
     SAMPLED_FRAMES,
     Item,
@@ -21,9 +21,9 @@ from dlvr_plugin.data.preparation.items import (
     unique_names,
 )
 from dlvr_plugin.data.realistic.stored_copies import StoredCopy
-from dlvr_plugin.video.reader import split_scenes
-from dlvr_plugin.video.reading import VideoReading
-from dlvr_plugin.video.source import VideoSource, open_source
+from dlvr_plugin.data.video.reader import split_scenes
+from dlvr_plugin.data.video.reading import VideoReading
+from dlvr_plugin.data.video.source import VideoSource, open_source
 
 # Names the way in which cuts are found. A video that was begun in another way has other keys, and starts over.
 _ALIGNED = '+aligned'

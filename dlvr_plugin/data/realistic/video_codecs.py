@@ -16,7 +16,7 @@ from torch import Tensor
 from dlvr_plugin.core.choices import RealisticCodec
 from dlvr_plugin.core.declarations import Range, check_fields
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.video.x264 import REPRODUCIBLE_X264
+from dlvr_plugin.data.video.x264 import REPRODUCIBLE_X264
 
 if TYPE_CHECKING:
     from av import VideoCodecContext
@@ -136,7 +136,7 @@ class VideoCompression:
 
         The last row and column are repeated to reach an even height and width of at least 16 pixels, as codecs require.
         """
-        from dlvr_plugin.video.color import FrameEncoder
+        from dlvr_plugin.data.video.color import FrameEncoder
 
         height, width = frames.shape[-2:]
         rows, columns = (max(side + side % 2, _MIN_SIDE) for side in (height, width))
@@ -153,7 +153,7 @@ class VideoCompression:
 
     def decode(self, packets: Sequence['Packet']) -> list[np.ndarray]:
         """Decode packets to uint8 RGB images (H, W, 3) in display order."""
-        from dlvr_plugin.video.color import FrameDecoder
+        from dlvr_plugin.data.video.color import FrameDecoder
 
         decoder = _make_context(_FORMATS[self.codec].decoder, 'r')
         decoder.options = {'flags': '+bitexact'}

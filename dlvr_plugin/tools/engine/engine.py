@@ -25,13 +25,13 @@ from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, POSITIVE, Range, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError, NonFiniteOutputError, UserError
 from dlvr_plugin.core.system import name_device
-from dlvr_plugin.inference.feature_cache import WindowCache
-from dlvr_plugin.inference.loading import LoadedGenerator
-from dlvr_plugin.inference.padding import crop_result, pad_frames
-from dlvr_plugin.inference.strategies import OverlappingChunks, ScenePart, SceneRestorer
 from dlvr_plugin.ops.frame_windows import Padding
 from dlvr_plugin.ops.nested_tensors import for_each_tensor
 from dlvr_plugin.ops.steady import steady_step
+from dlvr_plugin.runs.inference.feature_cache import WindowCache
+from dlvr_plugin.runs.inference.loading import LoadedGenerator
+from dlvr_plugin.runs.inference.padding import crop_result, pad_frames
+from dlvr_plugin.runs.inference.strategies import OverlappingChunks, ScenePart, SceneRestorer
 from dlvr_plugin.tools.engine import openvino_backend, winograd
 from dlvr_plugin.tools.engine.fading_windows import FadingWindows
 from dlvr_plugin.tools.engine.onnx_network import OnnxNetwork

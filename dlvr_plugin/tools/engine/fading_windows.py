@@ -11,7 +11,7 @@ import torch
 from torch import Tensor
 
 from dlvr_plugin.core.errors import NonFiniteOutputError
-from dlvr_plugin.inference.strategies import ScenePart, SceneRestorer
+from dlvr_plugin.runs.inference.strategies import ScenePart, SceneRestorer
 from dlvr_plugin.tools.engine.tiling import Tile
 
 WINDOW_FRAMES, FADED_FRAMES = 16, 4

@@ -8,7 +8,7 @@ from typing import Any
 
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.filesystem.regular_files import hash_file
-from dlvr_plugin.inference.loading import LoadedGenerator, check_kind, generator_in
+from dlvr_plugin.runs.inference.loading import LoadedGenerator, check_kind, generator_in
 from dlvr_plugin.tools.engine.onnx_network import OnnxNetwork
 from dlvr_plugin.tools.engine.option_files import find_network, load_named_classes
 from dlvr_plugin.weights.checkpoint import read_checkpoint

@@ -8,7 +8,7 @@ import torch
 from torch import Tensor
 
 from dlvr_plugin.core.errors import UserError
-from dlvr_plugin.inference.loading import LoadedGenerator
+from dlvr_plugin.runs.inference.loading import LoadedGenerator
 from dlvr_plugin.tools.engine.onnx_export import LARGEST_DIFFERENCE, OnnxStep, Size, build_graph, difference_of_graph
 
 

@@ -8,8 +8,8 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor
 
-from dlvr_plugin.inference.strategies import SavedState, ScenePart, SceneRestorer
 from dlvr_plugin.ops.steady import block_means, is_repeat
+from dlvr_plugin.runs.inference.strategies import SavedState, ScenePart, SceneRestorer
 
 _BLOCK = 8
 # A new drawing changes some block by this much, and by several times more than the compression noise of its repeats.

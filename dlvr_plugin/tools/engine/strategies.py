@@ -6,9 +6,9 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from dlvr_plugin.inference.strategies import OverlappingChunks, SavedState, ScenePart, SceneRestorer
 from dlvr_plugin.ops.frame_windows import Padding, window_indices
 from dlvr_plugin.ops.nested_tensors import for_each_tensor
+from dlvr_plugin.runs.inference.strategies import OverlappingChunks, SavedState, ScenePart, SceneRestorer
 
 
 class SlidingWindow(SceneRestorer):

@@ -12,7 +12,7 @@ import torch
 from torch import Tensor
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.inference.strategies import SavedState, ScenePart, SceneRestorer
+from dlvr_plugin.runs.inference.strategies import SavedState, ScenePart, SceneRestorer
 
 ALIGNMENT = 16
 """Tiles start at multiples of this value, so that strided layers sample a tile on the same grid as the full frame."""

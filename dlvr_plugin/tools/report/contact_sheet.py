@@ -7,7 +7,7 @@ import cv2
 import numpy as np
 from torch import Tensor
 
-from dlvr_plugin.clips.images import draw_label, line_up
+from dlvr_plugin.data.clips.images import draw_label, line_up
 from dlvr_plugin.data.degradations import to_images
 
 _GAP, _PAPER = 6, 255

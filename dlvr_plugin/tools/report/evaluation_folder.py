@@ -4,7 +4,7 @@ from pathlib import Path
 
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.outputs import check_output, write_outputs
-from dlvr_plugin.evaluation.json_text import format_json
+from dlvr_plugin.runs.evaluation.json_text import format_json
 from dlvr_plugin.stored.results import predates_manifests
 from dlvr_plugin.tools.report.evaluation_tables import format_csv, format_latex, format_markdown
 from dlvr_plugin.tools.scoring.evaluation_file import FILE_NAME, Evaluation, read_evaluation

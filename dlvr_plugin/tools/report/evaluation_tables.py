@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 
-from dlvr_plugin.evaluation.protocol import format_protocol
+from dlvr_plugin.runs.evaluation.protocol import format_protocol
 from dlvr_plugin.tools.report.table_formats import (
     LATEX,
     MARKDOWN,

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from dlvr_plugin.core.choices import ImageFormat
-from dlvr_plugin.evaluation.json_text import format_json
+from dlvr_plugin.runs.evaluation.json_text import format_json
 from dlvr_plugin.tools.report.tradeoff import Pair, list_findings
 from dlvr_plugin.tools.scoring.evaluation_file import Evaluation
 

@@ -19,7 +19,8 @@ from dlvr_plugin.core.errors import DataError, NonFiniteOutputError, UserError
 from dlvr_plugin.core.platforms import available_memory, measure_added_memory
 from dlvr_plugin.core.registries import is_of_plugin
 from dlvr_plugin.core.system import is_out_of_memory
-from dlvr_plugin.inference.strategies import ScenePart
+from dlvr_plugin.data.video.source import FrameSource
+from dlvr_plugin.runs.inference.strategies import ScenePart
 from dlvr_plugin.tools.engine.engine import Engine, EngineOptions, Runtime
 from dlvr_plugin.tools.engine.strategies import difference_of_chunks
 from dlvr_plugin.tools.engine.tiling import ALIGNMENT
@@ -27,7 +28,6 @@ from dlvr_plugin.tools.restoration.job import VideoRestoration
 from dlvr_plugin.tools.restoration.journal import RestoreJournal
 from dlvr_plugin.tools.restoration.main_memory import tiling_bytes
 from dlvr_plugin.tools.restoration.scan import Scan
-from dlvr_plugin.video.source import FrameSource
 
 _ALWAYS_WHOLE = 2**16  # frames with up to this many pixels are never tiled automatically
 _PROBE = 128  # size of the crop that is used to measure memory per pixel

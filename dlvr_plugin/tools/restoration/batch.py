@@ -11,12 +11,13 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from dlvr_plugin.archs import NetworkSpec
-from dlvr_plugin.clips.own_outputs import Mark, read_mark
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import VIDEO_SUFFIXES, Kind
 from dlvr_plugin.core.errors import DataError, InvalidValueError, NonFiniteOutputError, UserError
 from dlvr_plugin.core.platforms import FileInUseError, keep_freed_memory
 from dlvr_plugin.core.system import is_out_of_memory
+from dlvr_plugin.data.clips.own_outputs import Mark, read_mark
+from dlvr_plugin.data.video.source import FrameSource
 from dlvr_plugin.tools.conversion.blend import blend
 from dlvr_plugin.tools.engine.bundled_models import find_model
 from dlvr_plugin.tools.engine.model_files import LoadedModel, load_generator, load_model
@@ -36,7 +37,6 @@ from dlvr_plugin.tools.restoration.pipeline import restore_video
 from dlvr_plugin.tools.restoration.preview import PAGE, write_preview
 from dlvr_plugin.tools.restoration.provenance import mark_of
 from dlvr_plugin.tools.restoration.scan import Position
-from dlvr_plugin.video.source import FrameSource
 
 
 @dataclass(frozen=True, kw_only=True)

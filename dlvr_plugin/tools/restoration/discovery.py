@@ -6,18 +6,18 @@ from fractions import Fraction
 from functools import partial
 from pathlib import Path
 
-from dlvr_plugin.clips.clip_folders import IMAGE_SUFFIXES, by_number
-from dlvr_plugin.clips.clip_reader import ClipReader
-from dlvr_plugin.clips.folder_contents import is_image, is_video, look_into, name_below, name_some
-from dlvr_plugin.clips.frame_numbers import missing_numbers
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import VIDEO_SUFFIXES, FieldMode
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import check_name
 from dlvr_plugin.core.names import nearest_beside
+from dlvr_plugin.data.clips.clip_folders import IMAGE_SUFFIXES, by_number
+from dlvr_plugin.data.clips.clip_reader import ClipReader
+from dlvr_plugin.data.clips.folder_contents import is_image, is_video, look_into, name_below, name_some
+from dlvr_plugin.data.clips.frame_numbers import missing_numbers
+from dlvr_plugin.data.video.reading import FieldOrder
+from dlvr_plugin.data.video.source import FrameSource, VideoSource
 from dlvr_plugin.tools.restoration.sources import ImageSource
-from dlvr_plugin.video.reading import FieldOrder
-from dlvr_plugin.video.source import FrameSource, VideoSource
 
 
 def find_sources(

@@ -10,8 +10,8 @@ from typing import NamedTuple
 import av
 import numpy as np
 
+from dlvr_plugin.data.video.probe import VideoInfo
 from dlvr_plugin.tools.video_writing.encoder import SEGMENT_SUFFIX, Encoding, VideoWriter
-from dlvr_plugin.video.probe import VideoInfo
 
 _RATIO_ENCODING = Encoding('x264', 12, 'yuv444p')  # 4:4:4 accepts any frame size
 

@@ -10,12 +10,12 @@ from typing import Any, Literal, NamedTuple
 
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import Kind
+from dlvr_plugin.data.video.source import FrameSource, VideoSource
 from dlvr_plugin.tools.engine.bundled_models import DEFAULT_X2_MODEL, find_model
 from dlvr_plugin.tools.engine.engine import Engine, EngineOptions
 from dlvr_plugin.tools.engine.model_files import LoadedModel, load_model
 from dlvr_plugin.tools.restoration.output import Targets, VideoOptions, size_multiples
 from dlvr_plugin.tools.restoration.scan import Position
-from dlvr_plugin.video.source import FrameSource, VideoSource
 from dlvr_plugin.weights.model_zoo import EDVR_FOLDER
 
 # The tags of finished outputs contain a hash of the parameters, so an option that is off must not change them.

@@ -22,7 +22,7 @@ from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside
 from dlvr_plugin.core.filesystem.regular_files import read_json, read_regular, read_text
 from dlvr_plugin.core.filesystem.removal import is_temporary, remove_own
 from dlvr_plugin.core.platforms import IS_WINDOWS, relative_path
-from dlvr_plugin.inference.strategies import SavedState
+from dlvr_plugin.runs.inference.strategies import SavedState
 from dlvr_plugin.stored.results import upgrade_plan
 from dlvr_plugin.tools.engine.engine import Runtime
 from dlvr_plugin.tools.restoration.scan import PartOfScan, Scan

@@ -12,7 +12,6 @@ from typing import Literal, NamedTuple
 import cv2
 import numpy as np
 
-from dlvr_plugin.clips.png_metadata import to_srgb, write_png
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import Kind
 from dlvr_plugin.core.errors import DataError, InUseError, InvalidValueError
@@ -21,6 +20,9 @@ from dlvr_plugin.core.filesystem.outputs import move_aside
 from dlvr_plugin.core.filesystem.removal import remove_own
 from dlvr_plugin.core.filesystem.stamps import has_stamp, has_video_stamp, stamp_video
 from dlvr_plugin.core.platforms import rename
+from dlvr_plugin.data.clips.png_metadata import to_srgb, write_png
+from dlvr_plugin.data.video.probe import VideoInfo
+from dlvr_plugin.data.video.source import FrameSource
 from dlvr_plugin.tools.restoration.journal import Plan, RestoreJournal
 from dlvr_plugin.tools.restoration.output_checks import check_targets, earlier_frames
 from dlvr_plugin.tools.restoration.provenance import mark_of
@@ -38,8 +40,6 @@ from dlvr_plugin.tools.video_writing.encoder import (
 )
 from dlvr_plugin.tools.video_writing.encoder_settings import SHORT_NAMES, Quality, find_encoder
 from dlvr_plugin.tools.video_writing.trial import find_colors
-from dlvr_plugin.video.probe import VideoInfo
-from dlvr_plugin.video.source import FrameSource
 
 WRITABLE = ('.mp4', '.mkv', '.mov')
 """The container formats that are supported for output videos."""

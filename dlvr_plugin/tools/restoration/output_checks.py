@@ -5,12 +5,12 @@ from collections import Counter
 from collections.abc import Iterable
 from pathlib import Path
 
-from dlvr_plugin.clips.own_outputs import read_mark
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.outputs import check_output, earlier_output_error, foreign_file_error
 from dlvr_plugin.core.filesystem.removal import is_plain_file
+from dlvr_plugin.data.clips.own_outputs import read_mark
+from dlvr_plugin.data.video.source import FrameSource
 from dlvr_plugin.tools.restoration.journal import RestoreJournal
-from dlvr_plugin.video.source import FrameSource
 
 
 def is_result(path: Path) -> bool:

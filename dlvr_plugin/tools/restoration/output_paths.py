@@ -5,13 +5,13 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from dlvr_plugin.clips.clip_folders import IMAGE_SUFFIXES
 from dlvr_plugin.core.choices import VIDEO_SUFFIXES
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.data.clips.clip_folders import IMAGE_SUFFIXES
+from dlvr_plugin.data.video.source import FrameSource
 from dlvr_plugin.tools.restoration.journal import RestoreJournal
 from dlvr_plugin.tools.restoration.output import WRITABLE, Targets
 from dlvr_plugin.tools.restoration.output_checks import earlier_frames
-from dlvr_plugin.video.source import FrameSource
 
 _OTHER_FILES = ('.avif', '.heic', '.jxl', '.exr', '.dpx', '.pdf', '.zip', '.lmdb', '.yuv', '.mp3', '.wav')
 

@@ -14,16 +14,17 @@ import cv2
 import numpy as np
 from torch import Tensor
 
-from dlvr_plugin.clips.clip_folders import PREVIEW_MARK, PREVIEW_PAGE, is_preview
-from dlvr_plugin.clips.images import LABEL_HEIGHT, draw_label, line_up
-from dlvr_plugin.clips.png_metadata import write_png
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.outputs import check_not_input
 from dlvr_plugin.core.filesystem.removal import Proof, foreign_files, is_temporary, remove_own
 from dlvr_plugin.core.filesystem.stamps import has_stamp
-from dlvr_plugin.inference.strategies import ScenePart
+from dlvr_plugin.data.clips.clip_folders import PREVIEW_MARK, PREVIEW_PAGE, is_preview
+from dlvr_plugin.data.clips.images import LABEL_HEIGHT, draw_label, line_up
+from dlvr_plugin.data.clips.png_metadata import write_png
+from dlvr_plugin.data.video.source import FrameSource, TimedImage
+from dlvr_plugin.runs.inference.strategies import ScenePart
 from dlvr_plugin.tools.engine.engine import Engine, EngineOptions, resize, to_image, to_tensor
 from dlvr_plugin.tools.engine.model_files import LoadedModel
 from dlvr_plugin.tools.restoration.autotune import choose_tiles, measure_seconds, with_runtime
@@ -40,7 +41,6 @@ from dlvr_plugin.tools.restoration.output import Targets, VideoSegments
 from dlvr_plugin.tools.restoration.progress import frame_progress, tell_size_and_time
 from dlvr_plugin.tools.restoration.scan import Position, Scan, find_scenes, parts_of
 from dlvr_plugin.tools.video_writing.encoder_settings import find_encoder
-from dlvr_plugin.video.source import FrameSource, TimedImage
 
 MARK, PAGE = PREVIEW_MARK, PREVIEW_PAGE
 _DETAIL = 'detail.png'

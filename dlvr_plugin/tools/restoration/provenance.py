@@ -9,7 +9,7 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from dlvr_plugin.clips.own_outputs import Mark
+from dlvr_plugin.data.clips.own_outputs import Mark
 
 _INPUT_KEYS = ('input', 'time_base')
 _OUTPUT_KEYS = ('video_result', 'frames_result')

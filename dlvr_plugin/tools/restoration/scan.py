@@ -11,10 +11,10 @@ from itertools import chain, islice, pairwise
 import numpy as np
 
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.inference.strategies import ScenePart
+from dlvr_plugin.data.video.reader import split_scenes
+from dlvr_plugin.data.video.source import FrameSource, TimedImage
+from dlvr_plugin.runs.inference.strategies import ScenePart
 from dlvr_plugin.tools.restoration.threads import made_ahead
-from dlvr_plugin.video.reader import split_scenes
-from dlvr_plugin.video.source import FrameSource, TimedImage
 
 _READ_AHEAD = 8
 _PART_SECONDS = 30.0  # interval at which scan progress is saved

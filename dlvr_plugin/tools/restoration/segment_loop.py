@@ -13,12 +13,13 @@ import cv2
 import numpy as np
 from torch import Tensor
 
-from dlvr_plugin.clips.images import decode_image
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.filesystem.regular_files import read_regular
 from dlvr_plugin.core.filesystem.removal import remove_own
-from dlvr_plugin.inference.strategies import SavedState, ScenePart, SceneRestorer
+from dlvr_plugin.data.clips.images import decode_image
+from dlvr_plugin.data.video.source import FrameSource, TimedImage
+from dlvr_plugin.runs.inference.strategies import SavedState, ScenePart, SceneRestorer
 from dlvr_plugin.tools.engine.engine import Engine, resize, to_image
 from dlvr_plugin.tools.engine.tiling import ALIGNMENT
 from dlvr_plugin.tools.restoration.journal import Plan, RestoreJournal, read_state, write_state
@@ -27,7 +28,6 @@ from dlvr_plugin.tools.restoration.output import Results
 from dlvr_plugin.tools.restoration.scan import parts_of
 from dlvr_plugin.tools.restoration.segments import Segment
 from dlvr_plugin.tools.restoration.threads import done_behind, made_ahead
-from dlvr_plugin.video.source import FrameSource, TimedImage
 
 _STATE = '.state'
 

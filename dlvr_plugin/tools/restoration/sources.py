@@ -9,14 +9,14 @@ import cv2
 import numpy as np
 from PIL import Image
 
-from dlvr_plugin.clips.clip_folders import list_frames
-from dlvr_plugin.clips.clip_reader import ClipReader
-from dlvr_plugin.clips.images import decode_frame
-from dlvr_plugin.clips.png_metadata import read_profile
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import MOST_BYTES_OF_IMAGE, check_name, hash_file, read_regular
-from dlvr_plugin.video.source import FrameSource, TimedImage
+from dlvr_plugin.data.clips.clip_folders import list_frames
+from dlvr_plugin.data.clips.clip_reader import ClipReader
+from dlvr_plugin.data.clips.images import decode_frame
+from dlvr_plugin.data.clips.png_metadata import read_profile
+from dlvr_plugin.data.video.source import FrameSource, TimedImage
 
 
 class ImageSource(FrameSource):

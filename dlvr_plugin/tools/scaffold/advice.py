@@ -8,8 +8,8 @@ from typing import Any
 
 from dlvr_plugin.archs import STRCNN, NetworkSpec
 from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset
-from dlvr_plugin.inference.loading import LoadedGenerator
-from dlvr_plugin.run_checks.starting_point import is_gan_model
+from dlvr_plugin.runs.checks.starting_point import is_gan_model
+from dlvr_plugin.runs.inference.loading import LoadedGenerator
 from dlvr_plugin.tools.engine.bundled_models import bundled_models
 from dlvr_plugin.tools.scaffold.dataset_sections import Clips
 from dlvr_plugin.weights.model_zoo import EDVR_FOLDER, FINETUNED_FOLDER, OVD_FOLDER

@@ -9,14 +9,14 @@ from pathlib import Path
 
 import yaml
 
-from dlvr_plugin.clips.clip_store import ClipStore, check_pair
-from dlvr_plugin.clips.images import image_bytes, read_size
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset, TrainingMethod
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.names import nearest
+from dlvr_plugin.data.clips.clip_store import ClipStore, check_pair
+from dlvr_plugin.data.clips.images import image_bytes, read_size
 from dlvr_plugin.data.preparation.build import prepare_store
 from dlvr_plugin.data.preparation.items import Processing
 from dlvr_plugin.data.realistic import RealisticDegradation

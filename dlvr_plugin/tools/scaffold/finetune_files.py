@@ -9,10 +9,10 @@ from typing import Any, NamedTuple
 import yaml
 
 from dlvr_plugin.archs import NetworkSpec
-from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.inference.loading import LoadedGenerator
-from dlvr_plugin.run_checks.starting_point import is_gan_model
+from dlvr_plugin.data.clips.clip_store import ClipStore
+from dlvr_plugin.runs.checks.starting_point import is_gan_model
+from dlvr_plugin.runs.inference.loading import LoadedGenerator
 from dlvr_plugin.tools.scaffold.advice import GAN_LR, LOSS_ITERS, has_separate_recurrence, is_stateless_ovd
 from dlvr_plugin.tools.scaffold.dataset_sections import VALIDATION_FRAMES, Clips, quoted_path, values_of_clips
 from dlvr_plugin.tools.scaffold.option_files import fill_in, fill_in_for_images, fill_in_learned_loss

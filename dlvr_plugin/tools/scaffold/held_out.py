@@ -6,8 +6,8 @@ from collections.abc import Sequence
 import cv2
 import numpy as np
 
-from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.data.clips.clip_store import ClipStore
 
 _NUM_CANDIDATES = 16
 _SIDE = 160  # pixels; downscaling removes noise, which would count as both detail and motion

@@ -8,10 +8,10 @@ from importlib.resources import files
 from pathlib import Path
 from string import Template
 
-from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset, TrainingMethod
 from dlvr_plugin.core.filesystem.files import write_atomic
-from dlvr_plugin.run_checks.loss_options import fitting_ema_decay
+from dlvr_plugin.data.clips.clip_store import ClipStore
+from dlvr_plugin.runs.checks.loss_options import fitting_ema_decay
 from dlvr_plugin.tools.scaffold.dataset_sections import VALIDATION_FRAMES, Clips, values_of_clips
 from dlvr_plugin.tools.scaffold.next_steps import uses_basicsr_scripts
 

@@ -15,7 +15,7 @@ from dlvr_plugin.core.choices import TrainingMethod
 from dlvr_plugin.core.errors import InvalidValueError, UserError
 from dlvr_plugin.core.system import has_usable_gpu, is_out_of_memory, name_device
 from dlvr_plugin.options.yaml_reader import read_text
-from dlvr_plugin.pipelines.dry_run import measure_step, measure_validation
+from dlvr_plugin.runs.pipelines.dry_run import measure_step, measure_validation
 from dlvr_plugin.tools.scaffold.dataset_sections import FEWEST_VALIDATION_FRAMES, VALIDATION_FRAMES
 from dlvr_plugin.tools.scaffold.finetune_files import Length
 from dlvr_plugin.tools.scaffold.option_files import Size

@@ -4,10 +4,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from itertools import takewhile
 
-from dlvr_plugin.clips.clip_folders import common_suffix
-from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.choices import Match
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.data.clips.clip_folders import common_suffix
+from dlvr_plugin.data.clips.clip_reader import ClipReader
 
 _SHOWN = 5  # maximum number of names listed in an error message
 

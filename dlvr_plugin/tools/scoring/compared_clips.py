@@ -9,20 +9,20 @@ from typing import TYPE_CHECKING
 
 import cv2
 
-from dlvr_plugin.clips.clip_folders import by_number
-from dlvr_plugin.clips.clip_reader import ClipReader
-from dlvr_plugin.clips.clip_store import Clip
-from dlvr_plugin.clips.images import read_size
-from dlvr_plugin.clips.unrelated_frames import describe_unrelated
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import Match
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.data.clips.clip_folders import by_number
+from dlvr_plugin.data.clips.clip_reader import ClipReader
+from dlvr_plugin.data.clips.clip_store import Clip
+from dlvr_plugin.data.clips.images import read_size
+from dlvr_plugin.data.clips.unrelated_frames import describe_unrelated
+from dlvr_plugin.data.video.reading import VideoReading
 from dlvr_plugin.tools.scoring.clip_matching import pair_names
 from dlvr_plugin.tools.scoring.evaluation_file import Evaluation, SourceEntry
-from dlvr_plugin.video.reading import VideoReading
 
 if TYPE_CHECKING:
-    from dlvr_plugin.video.probe import VideoInfo
+    from dlvr_plugin.data.video.probe import VideoInfo
 
 _AFTER_FADE = 25  # a frame index; black frames at the start look the same in HDR and SDR
 _SHORTEST_CLIP = 6  # frames; the default protocol needs two in addition to the four that it skips
@@ -114,7 +114,7 @@ class ComparedClips(ClipReader):
 
     def probe_videos(self) -> list['VideoInfo']:
         """Return the stream properties of all videos."""
-        from dlvr_plugin.video.probe import probe_video
+        from dlvr_plugin.data.video.probe import probe_video
 
         return [probe_video(path) for path in self._videos.values()]
 
@@ -216,7 +216,7 @@ def assign_reading(readers: Sequence[ComparedClips], reading: VideoReading) -> N
     order = reading.field_order if reading.field_order == 'progressive' else None
     chosen = []
     if videos and (reading.deinterlace or reading.field_mode):
-        from dlvr_plugin.video.interlacing import find_interlacing
+        from dlvr_plugin.data.video.interlacing import find_interlacing
 
         chosen = [each for each in videos if any(find_interlacing(info).evidence for info in each.probe_videos())]
         chosen = chosen or videos[:1]

@@ -11,10 +11,10 @@ from typing_extensions import NotRequired, TypedDict  # pydantic only supports t
 from dlvr_plugin.core.declarations import Length, Range
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.regular_files import read_json
+from dlvr_plugin.data.video.reading import VideoReading
 from dlvr_plugin.metrics.spec import Direction
 from dlvr_plugin.stored.results import upgrade_evaluation
 from dlvr_plugin.tools.scoring.evaluation_check import read_content
-from dlvr_plugin.video.reading import VideoReading
 
 FILE_NAME = 'metrics.json'
 FORMAT = 1

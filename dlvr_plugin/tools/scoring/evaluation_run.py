@@ -10,16 +10,16 @@ from pathlib import Path
 import torch
 from basicsr.utils import get_root_logger
 
-from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.workers import load_items
-from dlvr_plugin.evaluation.averages import mean_over_clips
-from dlvr_plugin.evaluation.measuring import exact_convolutions, measurements_of
-from dlvr_plugin.evaluation.protocol import Protocol
+from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.metrics import METRICS
 from dlvr_plugin.metrics.spec import check_metrics, check_references
 from dlvr_plugin.metrics.weights import MetricNetwork
+from dlvr_plugin.runs.evaluation.averages import mean_over_clips
+from dlvr_plugin.runs.evaluation.measuring import exact_convolutions, measurements_of
+from dlvr_plugin.runs.evaluation.protocol import Protocol
 from dlvr_plugin.tools.scoring.bootstrap import bootstrap_intervals
 from dlvr_plugin.tools.scoring.clip_matching import Match, Reference, match_clips
 from dlvr_plugin.tools.scoring.compared_clips import ComparedClips, stored_reading

@@ -4,8 +4,8 @@ from collections.abc import Iterable, Mapping, Sequence
 
 import numpy as np
 
-from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.metrics.consistency import scale_between
 from dlvr_plugin.tools.scoring.clip_matching import Reference
 

@@ -7,12 +7,12 @@ from typing import Any
 
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.platforms import format_command
-from dlvr_plugin.evaluation.protocol import Protocol
+from dlvr_plugin.data.video.reading import VideoReading
 from dlvr_plugin.options.validation_options import ValidationOptions
+from dlvr_plugin.runs.evaluation.protocol import Protocol
 from dlvr_plugin.tools.scoring.compared_clips import ComparedClips, pair_clips
 from dlvr_plugin.tools.scoring.evaluation_file import GROUND_TRUTH, INPUT
 from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
-from dlvr_plugin.video.reading import VideoReading
 
 
 def suggest_evaluation(opt: dict[str, Any], options: dict[str, Any], results: Path) -> str:

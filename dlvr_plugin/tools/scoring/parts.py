@@ -10,10 +10,10 @@ import torch
 from torch import Tensor
 from torch.utils.data import Dataset
 
-from dlvr_plugin.clips.clip_reader import ClipReader
-from dlvr_plugin.evaluation.measuring import Measurement, measure_clip, measure_methods
-from dlvr_plugin.evaluation.protocol import NanPolicy
+from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.metrics import METRICS
+from dlvr_plugin.runs.evaluation.measuring import Measurement, measure_clip, measure_methods
+from dlvr_plugin.runs.evaluation.protocol import NanPolicy
 from dlvr_plugin.tools.scoring.frame_sizes import mod_crop
 
 _PART_FRAMES = 10  # maximum number of frames per part; the frame preceding a part is read a second time

@@ -7,10 +7,10 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from dlvr_plugin.clips.clip_folders import log_once
 from dlvr_plugin.core.choices import COLOR_INIT_SCALE
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.typed_values import as_yaml
+from dlvr_plugin.data.clips.clip_folders import log_once
 from dlvr_plugin.options.problems import KeyPath, OptionsError
 from dlvr_plugin.options.yaml_reader import Document, read_file
 from dlvr_plugin.tools.scoring.evaluation_file import GROUND_TRUTH

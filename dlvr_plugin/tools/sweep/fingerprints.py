@@ -7,10 +7,10 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from dlvr_plugin.clips.own_outputs import find_restored, not_named
-from dlvr_plugin.clips.store_writer import stamp_files
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import hash_file, read_list
+from dlvr_plugin.data.clips.own_outputs import find_restored, not_named
+from dlvr_plugin.data.clips.store_writer import stamp_files
 from dlvr_plugin.data.preparation.source_files import SourceFiles
 from dlvr_plugin.tools.scoring.journal import digest_of
 

@@ -15,8 +15,8 @@ from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.files import write_atomic
 from dlvr_plugin.core.filesystem.folder_lock import lock_beside, lock_inside
 from dlvr_plugin.core.filesystem.regular_files import read_json
-from dlvr_plugin.evaluation.json_text import format_json
 from dlvr_plugin.options.output_paths import resolve_output_paths
+from dlvr_plugin.runs.evaluation.json_text import format_json
 from dlvr_plugin.tools.scoring.evaluation_check import read_content
 from dlvr_plugin.tools.scoring.journal import digest_of
 from dlvr_plugin.tools.sweep.fingerprints import Fingerprints

@@ -14,7 +14,7 @@ from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.files import write_atomic
 from dlvr_plugin.core.filesystem.regular_files import read_json
 from dlvr_plugin.core.names import why_not_a_folder
-from dlvr_plugin.evaluation.json_text import format_json
+from dlvr_plugin.runs.evaluation.json_text import format_json
 from dlvr_plugin.stored.results import upgrade_sweep
 from dlvr_plugin.tools.scoring.evaluation_file import FILE_NAME as METRICS_FILE
 

@@ -5,7 +5,7 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from dlvr_plugin.evaluation.protocol import format_protocol
+from dlvr_plugin.runs.evaluation.protocol import format_protocol
 from dlvr_plugin.tools.report.table_formats import (
     LATEX,
     MARKDOWN,

@@ -14,6 +14,7 @@ from dlvr_plugin.core.errors import DataError, InvalidValueError, UserError
 from dlvr_plugin.core.filesystem.files import naming, partial_path
 from dlvr_plugin.core.filesystem.removal import remove_own
 from dlvr_plugin.core.platforms import rename
+from dlvr_plugin.data.video.probe import VideoInfo, error_text, open_video
 from dlvr_plugin.tools.video_writing.encoder import SEGMENT_SUFFIX, Encoding, VideoWriter
 from dlvr_plugin.tools.video_writing.encoder_settings import find_encoder as find_video_encoder
 from dlvr_plugin.tools.video_writing.muxer import MUXERS, Contents, Cut, check_file, write_file
@@ -25,7 +26,6 @@ from dlvr_plugin.tools.video_writing.streams import (
     kind_of,
     streams_beside,
 )
-from dlvr_plugin.video.probe import VideoInfo, error_text, open_video
 
 _WITHOUT_ASPECT = ('.mkv', '.webm')  # PyAV cannot set their pixel aspect ratio
 _WITH_ASPECT = ('h264', 'hevc', 'mpeg4')  # these codecs store it in the bitstream

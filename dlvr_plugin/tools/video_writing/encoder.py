@@ -20,6 +20,8 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem.files import naming, partial_path
 from dlvr_plugin.core.filesystem.removal import remove_own
 from dlvr_plugin.core.platforms import keeping_priority, rename
+from dlvr_plugin.data.video.color import FrameEncoder
+from dlvr_plugin.data.video.probe import VideoInfo, error_text, ffmpeg_log_level
 from dlvr_plugin.tools.video_writing.encoder_settings import (
     SHORT_NAMES,
     Quality,
@@ -29,8 +31,6 @@ from dlvr_plugin.tools.video_writing.encoder_settings import (
     is_hardware,
     short_name,
 )
-from dlvr_plugin.video.color import FrameEncoder
-from dlvr_plugin.video.probe import VideoInfo, error_text, ffmpeg_log_level
 
 VideoCodec = str
 """A short name (x264, x265, av1, ffv1) or the FFmpeg name of a video encoder."""

@@ -19,9 +19,9 @@ from av.stream import Stream
 from av.video.stream import VideoStream
 
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.data.video.probe import VideoInfo, open_video
+from dlvr_plugin.data.video.timestamps import demux
 from dlvr_plugin.tools.video_writing.streams import KeptStream, Way, copy_metadata, copy_stream_facts, is_picture
-from dlvr_plugin.video.probe import VideoInfo, open_video
-from dlvr_plugin.video.timestamps import demux
 
 if TYPE_CHECKING:
     from av.container.core import Chapter

@@ -10,12 +10,12 @@ from tempfile import TemporaryDirectory
 import numpy as np
 
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.data.video.probe import VideoInfo
+from dlvr_plugin.data.video.reader import read_frames
 from dlvr_plugin.tools.video_writing.concat import SAMPLE_COLORS, write_sample
 from dlvr_plugin.tools.video_writing.encoder import Encoding, info_for_encoding
 from dlvr_plugin.tools.video_writing.encoder_settings import check_quality, find_encoder
 from dlvr_plugin.tools.video_writing.muxer import Contents, Cut, write_file
-from dlvr_plugin.video.probe import VideoInfo
-from dlvr_plugin.video.reader import read_frames
 
 # Errors in 8-bit levels. Rounding causes up to 3, a coarse codec a few more, and a wrong matrix or range over 10.
 _EXACT, _ACCEPTABLE = 3, 8

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import numpy as np
 
-from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.filesystem.files import atomic_folder
+from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.data.preparation.build import write_clip
-from dlvr_plugin.evaluation.protocol import Protocol
+from dlvr_plugin.runs.evaluation.protocol import Protocol
 
 _STRENGTHS = np.linspace(0, 1, 101)
 

@@ -13,12 +13,12 @@ import torch
 from derived_folders import ORIGIN, is_cached
 from tqdm import tqdm
 
-from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import CheckpointError, DataError
 from dlvr_plugin.core.filesystem.files import atomic_folder, write_atomic
 from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.core.system import has_usable_gpu
+from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
 from dlvr_plugin.tools.scoring.journal import digest_of
 from dlvr_plugin.weights.checkpoint import read_weights

@@ -20,13 +20,13 @@ import numpy as np
 import torch
 import yaml
 
-from dlvr_plugin.clips.images import decode_image, image_bytes
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.retries import with_retries
+from dlvr_plugin.data.clips.images import decode_image, image_bytes
 from dlvr_plugin.ops.resize import bicubic_downsample
 
 MANIFEST = Path(__file__).with_suffix('.yml')

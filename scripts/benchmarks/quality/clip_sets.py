@@ -17,10 +17,10 @@ from sheets import to_images, to_tensor
 from tasks import DATA, ClipSet, Task
 from torch import Tensor, nn
 
-from dlvr_plugin.clips.images import decode_image
 from dlvr_plugin.core.filesystem.files import atomic_folder
 from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.core.progress_bar import progress_bar
+from dlvr_plugin.data.clips.images import decode_image
 from dlvr_plugin.data.preparation.build import write_clip
 from dlvr_plugin.data.realistic.degradation import RealisticDegradation
 from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits

@@ -10,7 +10,7 @@ from tables import Row
 from whole_clips import WholeClips
 from whole_clips_edvr import WholeNetworks
 
-from dlvr_plugin.clips.clip_reader import ClipReader
+from dlvr_plugin.data.clips.clip_reader import ClipReader
 
 
 def color_scores(frames: Iterable[np.ndarray], truth: Iterable[np.ndarray]) -> dict[str, float]:

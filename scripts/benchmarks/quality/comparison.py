@@ -24,11 +24,11 @@ from tasks import (
     Task,
 )
 
-from dlvr_plugin.clips.clip_reader import ClipReader
-from dlvr_plugin.clips.images import image_bytes
 from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.platforms import keep_freed_memory
+from dlvr_plugin.data.clips.clip_reader import ClipReader
+from dlvr_plugin.data.clips.images import image_bytes
 
 _ROWS = 4  # per contact sheet
 

@@ -15,8 +15,8 @@ from torch.utils.data import default_collate
 
 from dlvr_plugin import LearnedPerceptualLoss
 from dlvr_plugin.basicsr_integration import apply_patches
-from dlvr_plugin.clips.images import write_image
 from dlvr_plugin.core.basicsr_api import from_basicsr
+from dlvr_plugin.data.clips.images import write_image
 from dlvr_plugin.data.preparation.demo_clips import load_photograph
 from dlvr_plugin.tools.engine.bundled_models import find_model
 from dlvr_plugin.tools.engine.model_files import load_generator

@@ -26,12 +26,12 @@ from whole_clips_deblur import BLURRED
 from whole_clips_edvr import WholeNetworks
 
 from dlvr_plugin.basicsr_integration import apply_patches
-from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.filesystem.regular_files import hash_file
+from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.weights.checkpoint import read_weights
 from dlvr_plugin.weights.model_zoo import LOSS_NETWORK, resolve_weights
 

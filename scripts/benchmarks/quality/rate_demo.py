@@ -11,10 +11,10 @@ from ratings import rate
 from sheets import SIZE, Crops, grid_corners
 from tables import csv_bytes, rating_table
 
-from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.outputs import write_outputs
+from dlvr_plugin.data.clips.clip_reader import ClipReader
 
 _OUT = Path('results/benchmark/demo')
 _MODELS = {'paper': 'paper', 'learned': 'learned', 'edvr-s-learned': 'longer', 'edvr-s-pixel': 'pixel'}

@@ -17,9 +17,9 @@ from pathlib import Path
 from sheets import Crops, blind_pairs
 from tables import QUESTIONS, RATERS, Row
 
-from dlvr_plugin.clips.images import image_bytes
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.files import atomic_folder
+from dlvr_plugin.data.clips.images import image_bytes
 
 
 def read_answers(file: Path, pairs: Collection[str]) -> dict[str, str]:

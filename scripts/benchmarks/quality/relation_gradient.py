@@ -8,8 +8,8 @@ import numpy as np
 import torch
 from sheets import to_tensor
 
-from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.command import exit_code_of
+from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.losses import ContentMatchingLoss, RelationMatchingLoss
 
 

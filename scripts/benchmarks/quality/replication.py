@@ -32,13 +32,13 @@ from tables import Row, csv_bytes
 from tasks import TRUTH
 from whole_clips import SETS, TASK, fetch_clips, parse_flags
 
-from dlvr_plugin.clips.clip_reader import ClipReader
-from dlvr_plugin.clips.images import image_bytes
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.progress_bar import progress_bar
+from dlvr_plugin.data.clips.clip_reader import ClipReader
+from dlvr_plugin.data.clips.images import image_bytes
 from dlvr_plugin.metrics import METRICS
 from dlvr_plugin.metrics.dists_network import DistsDistance
 from dlvr_plugin.tools.sweep.results import SweepResults, read_results, result_of

@@ -18,9 +18,9 @@ import numpy as np
 from derived_folders import ORIGIN, is_cached
 
 from dlvr_plugin.cli.main import main as run_command
-from dlvr_plugin.clips.clip_folders import list_frames
-from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.filesystem.files import atomic_folder
+from dlvr_plugin.data.clips.clip_folders import list_frames
+from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.data.preparation.build import write_clip
 from dlvr_plugin.tools.scoring.journal import digest_of
 

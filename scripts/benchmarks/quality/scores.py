@@ -12,10 +12,10 @@ import numpy as np
 from artifacts import aliasing, coarse_contrast, phase_variation
 from dino import DINO
 
-from dlvr_plugin.clips.clip_reader import ClipReader
-from dlvr_plugin.evaluation.protocol import Protocol
+from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.metrics import METRICS
 from dlvr_plugin.metrics.weights import MetricNetwork
+from dlvr_plugin.runs.evaluation.protocol import Protocol
 from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
 
 _GRID = 4  # pixels: the scale of the upscaling tasks, and the stride of DMPHN's features

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 import numpy as np
 import torch
 
-from dlvr_plugin.clips.images import draw_label, line_up
+from dlvr_plugin.data.clips.images import draw_label, line_up
 
 Crops = Mapping[str, np.ndarray]
 SIZE = 192  # of a crop, in pixels

@@ -20,12 +20,12 @@ from flags import add_shared_flags, enter_checkout, existing_file
 from tables import Row
 from tasks import DATA, TASKS, ClipSet
 
-from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.filesystem.files import atomic_folder
 from dlvr_plugin.core.system import has_usable_gpu
+from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.data.preparation.build import write_clip
-from dlvr_plugin.evaluation.protocol import Protocol
+from dlvr_plugin.runs.evaluation.protocol import Protocol
 from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
 from dlvr_plugin.weights.model_zoo import resolve_weights
 

@@ -23,13 +23,13 @@ from tasks import MODELS, TASKS
 from whole_clips import TASK, WholeClips, fetch_clips, parse_flags
 
 from dlvr_plugin.basicsr_integration import apply_patches
-from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.filesystem.files import atomic_folder
 from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.core.progress_bar import progress_bar
+from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.data.preparation.build import write_clip
-from dlvr_plugin.inference.strategies import ScenePart
+from dlvr_plugin.runs.inference.strategies import ScenePart
 from dlvr_plugin.tools.engine.engine import Engine, EngineOptions, to_image
 from dlvr_plugin.tools.engine.model_files import load_model
 from dlvr_plugin.tools.scoring.journal import digest_of

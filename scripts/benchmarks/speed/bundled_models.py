@@ -18,7 +18,7 @@ from stock_step import hardware
 from dlvr_plugin.core.choices import DEFAULT_STEADY_STRENGTH
 from dlvr_plugin.core.platforms import keep_freed_memory
 from dlvr_plugin.data.preparation.demo_clips import Motion, load_photograph, render_clip
-from dlvr_plugin.inference.strategies import ScenePart
+from dlvr_plugin.runs.inference.strategies import ScenePart
 from dlvr_plugin.tools.engine.bundled_models import find_model, is_steady_by_default
 from dlvr_plugin.tools.engine.engine import Engine, EngineOptions
 from dlvr_plugin.tools.engine.model_files import load_generator

@@ -34,8 +34,8 @@ def make_data(root: Path, source: Path, num_clips: int) -> None:
     import cv2
 
     import dlvr_plugin  # noqa: F401
-    from dlvr_plugin.clips.clip_store import ClipStore
-    from dlvr_plugin.clips.store_writer import CODECS
+    from dlvr_plugin.data.clips.clip_store import ClipStore
+    from dlvr_plugin.data.clips.store_writer import CODECS
     from dlvr_plugin.data.degradations import Degradation
     from dlvr_plugin.data.preparation.build import prepare_store, write_clip
     from dlvr_plugin.data.preparation.items import Processing

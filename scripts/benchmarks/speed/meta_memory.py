@@ -21,7 +21,7 @@ from dlvr_plugin import LearnedPerceptualLoss
 from dlvr_plugin.archs.detection import build_arch
 from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.basicsr_integration.patches import speedups
-from dlvr_plugin.training.freezing import freeze_generator
+from dlvr_plugin.runs.training.freezing import freeze_generator
 
 OPTIONS = Path(__file__).parents[3] / 'options/train'
 DEBLURRING = 'EDVR/train_EDVR_L_deblur_REDS4_DiscriminativeSpace.yml'  # the file for DVD has the same sizes

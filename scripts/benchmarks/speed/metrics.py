@@ -22,8 +22,8 @@ import dlvr_plugin  # noqa: F401  makes BasicSR importable
 # isort: split
 from basicsr.metrics import calculate_psnr, calculate_ssim
 
-from dlvr_plugin.clips.clip_reader import ClipReader
-from dlvr_plugin.evaluation.protocol import Protocol
+from dlvr_plugin.data.clips.clip_reader import ClipReader
+from dlvr_plugin.runs.evaluation.protocol import Protocol
 from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
 
 Means = dict[str, float]

@@ -45,8 +45,8 @@ from dlvr_plugin.basicsr_integration.patches import speedups
 from dlvr_plugin.core.platforms import keep_freed_memory
 from dlvr_plugin.losses import FeatureMatching
 from dlvr_plugin.method.paper.loss_network import fake_windows
-from dlvr_plugin.training.precision import Precision
-from dlvr_plugin.training.updates import GuardedUpdates
+from dlvr_plugin.runs.training.precision import Precision
+from dlvr_plugin.runs.training.updates import GuardedUpdates
 
 NAMES = ('s', 'a', 'b', 'c', 'd', 'e', 'p')
 Step = Callable[[], dict[str, float]]

@@ -9,7 +9,7 @@ import torch
 from torch import Tensor
 from virtual_camera import Layer, expose, render, sample_scene, true_flow
 
-from dlvr_plugin.clips.images import decode_image
+from dlvr_plugin.data.clips.images import decode_image
 from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
 
 Task = Literal['sr', 'deblur']

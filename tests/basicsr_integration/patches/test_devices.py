@@ -30,7 +30,7 @@ def test_distributed_init_fails_with_more_processes_than_gpus(monkeypatch):
 @pytest.mark.parametrize('host_model', ['EDVRModel', 'VideoRecurrentModel'])
 def test_basicsr_validation_runs_on_a_cpu(tmp_path, host_model):
     """Its metrics match the plugin's validation for consecutive datasets with different clips."""
-    from dlvr_plugin.evaluation.validation import validate
+    from dlvr_plugin.runs.evaluation.validation import validate
 
     opt = model_options(host_model)
     opt['val'] = {'metrics': {'psnr': {'type': 'calculate_psnr', 'crop_border': 0}}}

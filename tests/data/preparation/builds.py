@@ -11,7 +11,7 @@ from pathlib import Path
 import lmdb
 from tqdm import tqdm
 
-from dlvr_plugin.clips import store_writer
+from dlvr_plugin.data.clips import store_writer
 from dlvr_plugin.data.preparation.build import prepare_store
 
 

@@ -11,11 +11,11 @@ import pytest
 import torch
 from basicsr.utils import get_root_logger
 
-from dlvr_plugin.clips import store_writer
-from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.errors import DataError, InUseError
 from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside
 from dlvr_plugin.data import ClipDataset, Degradation
+from dlvr_plugin.data.clips import store_writer
+from dlvr_plugin.data.clips.clip_store import ClipStore
 from dlvr_plugin.data.preparation import build as prepare_module
 from dlvr_plugin.data.preparation.build import prepare_store
 from dlvr_plugin.data.preparation.frame_sources import find_source

@@ -6,9 +6,9 @@ import lmdb
 import numpy as np
 import pytest
 
-from dlvr_plugin.clips.clip_store import read_meta_info
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data import ClipDataset
+from dlvr_plugin.data.clips.clip_store import read_meta_info
 from dlvr_plugin.data.preparation.integrity import check_meta_info, check_pairs, check_store
 from tests.data.conftest import lmdb_options, options, read
 from tests.helpers import make_lmdb

@@ -6,7 +6,7 @@ import pytest
 
 from dlvr_plugin.data.preparation.noise_level import measure_noise
 from tests.cli.datasets import check
-from tests.video.field_videos import film, weave
+from tests.data.video.field_videos import film, weave
 
 
 def waves(sigma):

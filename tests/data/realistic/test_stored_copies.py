@@ -8,9 +8,9 @@ import numpy as np
 import pytest
 import torch
 
-from dlvr_plugin.clips import store_writer
-from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.errors import DataError, InvalidValueError
+from dlvr_plugin.data.clips import store_writer
+from dlvr_plugin.data.clips.clip_store import ClipStore
 from dlvr_plugin.data.preparation.build import prepare_store
 from dlvr_plugin.data.preparation.items import Processing
 from dlvr_plugin.data.realistic import stored_copies

@@ -10,8 +10,8 @@ import torch
 from dlvr_plugin.core.choices import RealisticCodec
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.data.realistic.video_codecs import VideoCompression, quality_range
-from dlvr_plugin.video.color import FrameDecoder, FrameEncoder
-from tests.video.ffmpeg_videos import ffmpeg, pictures
+from dlvr_plugin.data.video.color import FrameDecoder, FrameEncoder
+from tests.data.video.ffmpeg_videos import ffmpeg, pictures
 
 CODECS = get_args(RealisticCodec)
 MIDDLE = {'h264': 28, 'h265': 28, 'mpeg2': 8, 'mpeg4': 8, 'vp9': 40}

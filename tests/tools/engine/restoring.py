@@ -8,7 +8,7 @@ import numpy as np
 import torch
 
 from dlvr_plugin.data.preparation.demo_clips import Motion, load_photograph, render_clip
-from dlvr_plugin.inference.strategies import ScenePart
+from dlvr_plugin.runs.inference.strategies import ScenePart
 from dlvr_plugin.tools.engine.bundled_models import find_model
 from dlvr_plugin.tools.engine.engine import Engine, to_image
 from dlvr_plugin.tools.engine.model_files import load_generator

@@ -11,8 +11,8 @@ from basicsr.data import build_dataset
 
 from dlvr_plugin.archs import spec_of
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
-from dlvr_plugin.evaluation.validation_frames import restore_frames
-from dlvr_plugin.inference.loading import LoadedGenerator
+from dlvr_plugin.runs.evaluation.validation_frames import restore_frames
+from dlvr_plugin.runs.inference.loading import LoadedGenerator
 from dlvr_plugin.tools.engine.engine import Engine, EngineOptions, resize, to_image, to_tensor
 from dlvr_plugin.tools.engine.tiling import spans
 from tests.models.conftest import TinyImageNet

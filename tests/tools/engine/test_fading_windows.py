@@ -9,7 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from dlvr_plugin.core.errors import NonFiniteOutputError
-from dlvr_plugin.inference.strategies import OverlappingChunks, ScenePart
+from dlvr_plugin.runs.inference.strategies import OverlappingChunks, ScenePart
 from dlvr_plugin.tools.engine.fading_windows import FadingWindows
 from dlvr_plugin.tools.engine.tiling import balanced_spans, blending_weights, spans, tiles_of
 

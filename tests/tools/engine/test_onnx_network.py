@@ -10,7 +10,7 @@ from torch import nn
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
-from dlvr_plugin.inference.strategies import ScenePart
+from dlvr_plugin.runs.inference.strategies import ScenePart
 from dlvr_plugin.tools.engine.engine import Engine, EngineOptions
 from dlvr_plugin.tools.engine.model_files import load_generator, load_model
 from tests.tools.engine.onnx_exports import COMPACT, FAST, export, open_graph, restore_in_onnx, save, windows_of

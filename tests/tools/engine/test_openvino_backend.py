@@ -6,7 +6,7 @@ import pytest
 import torch
 
 from dlvr_plugin.core.errors import UserError
-from dlvr_plugin.inference.strategies import ScenePart
+from dlvr_plugin.runs.inference.strategies import ScenePart
 from dlvr_plugin.tools.engine import openvino_backend
 from dlvr_plugin.tools.engine.engine import Engine, EngineOptions, to_tensor
 from dlvr_plugin.tools.engine.onnx_export import OnnxStep

@@ -10,13 +10,13 @@ from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.inference.loading import LoadedGenerator
-from dlvr_plugin.inference.strategies import ScenePart
+from dlvr_plugin.runs.inference.loading import LoadedGenerator
+from dlvr_plugin.runs.inference.strategies import ScenePart
 from dlvr_plugin.tools.engine.engine import Engine, EngineOptions
 from tests.cli.restore_files import write_frames, write_model
+from tests.data.video.ffmpeg_videos import make_video, read_by_ffmpeg
 from tests.tools.engine.restoring import restored
 from tests.tools.restoration.videos import tiny_generator
-from tests.video.ffmpeg_videos import make_video, read_by_ffmpeg
 
 SIZE = (64, 96)
 NOISE = cv2.GaussianBlur(np.random.default_rng(0).normal(size=(128, 160)), (0, 0), 2)

@@ -10,8 +10,8 @@ from safetensors import safe_open
 
 from dlvr_plugin.archs.spec import ArchSpec
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.inference.loading import LoadedGenerator
-from dlvr_plugin.inference.strategies import ScenePart
+from dlvr_plugin.runs.inference.loading import LoadedGenerator
+from dlvr_plugin.runs.inference.strategies import ScenePart
 from dlvr_plugin.tools.engine.engine import Engine
 from dlvr_plugin.tools.engine.model_files import load_generator, load_model
 from dlvr_plugin.tools.restoration.job import RestoreOptions, parameters_of

@@ -6,7 +6,7 @@ from basicsr.archs import build_network
 
 from dlvr_plugin.archs import spec_of
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.inference.loading import LoadedGenerator
+from dlvr_plugin.runs.inference.loading import LoadedGenerator
 from dlvr_plugin.tools.engine import winograd
 from dlvr_plugin.tools.engine.engine import Engine, EngineOptions
 from tests.tools.engine.restoring import restored

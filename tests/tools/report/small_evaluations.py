@@ -11,7 +11,7 @@ from typing import Any
 import cv2
 import numpy as np
 
-from dlvr_plugin.evaluation.json_text import format_json
+from dlvr_plugin.runs.evaluation.json_text import format_json
 
 
 def write_evaluation(

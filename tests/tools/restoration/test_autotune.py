@@ -4,7 +4,7 @@ import pytest
 import torch
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.inference.strategies import OverlappingChunks
+from dlvr_plugin.runs.inference.strategies import OverlappingChunks
 from dlvr_plugin.tools.engine.engine import Engine, EngineOptions
 from dlvr_plugin.tools.engine.strategies import difference_of_chunks
 from dlvr_plugin.tools.restoration import autotune

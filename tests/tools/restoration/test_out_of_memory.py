@@ -9,7 +9,7 @@ import pytest
 import torch
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.inference.strategies import OverlappingChunks, ScenePart
+from dlvr_plugin.runs.inference.strategies import OverlappingChunks, ScenePart
 from dlvr_plugin.tools.engine import engine as engine_module
 from dlvr_plugin.tools.engine.engine import Engine, EngineOptions
 from dlvr_plugin.tools.restoration import autotune

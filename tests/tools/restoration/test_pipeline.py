@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import numpy as np
 import pytest
 
-from dlvr_plugin.inference.strategies import ScenePart
+from dlvr_plugin.runs.inference.strategies import ScenePart
 from dlvr_plugin.tools.engine.engine import Engine, EngineOptions
 from dlvr_plugin.tools.restoration import segment_loop
 from dlvr_plugin.tools.restoration.journal import Plan, RestoreJournal

@@ -6,10 +6,10 @@ from types import SimpleNamespace
 import numpy as np
 import pytest
 
+from dlvr_plugin.data.video.source import TimedImage
 from dlvr_plugin.tools.restoration import scan
 from dlvr_plugin.tools.restoration.journal import RestoreJournal
 from dlvr_plugin.tools.restoration.scan import Position, scan_video
-from dlvr_plugin.video.source import TimedImage
 
 
 class Stop(BaseException):

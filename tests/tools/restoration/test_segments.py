@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from dlvr_plugin.inference.strategies import OverlappingChunks
+from dlvr_plugin.runs.inference.strategies import OverlappingChunks
 from dlvr_plugin.tools.restoration.segments import plan_segments, share_of
 
 WAYS = {

@@ -10,7 +10,7 @@ from basicsr.models import build_model
 from basicsr.models.sr_model import SRModel
 
 from dlvr_plugin.archs import spec_of
-from dlvr_plugin.inference.loading import LoadedGenerator
+from dlvr_plugin.runs.inference.loading import LoadedGenerator
 
 NETWORKS: dict[str, dict[str, Any]] = {
     'EDVR': {'type': 'EDVR', 'num_feat': 8, 'num_frame': 5, 'deformable_groups': 2, 'num_extract_block': 1}

@@ -10,15 +10,15 @@ import numpy as np
 import pytest
 from PIL import Image
 
-from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.data.preparation.build import prepare_store
 from dlvr_plugin.data.preparation.items import Processing
-from dlvr_plugin.evaluation.json_text import format_json
+from dlvr_plugin.runs.evaluation.json_text import format_json
 from dlvr_plugin.tools.report.report_page import write_report
 from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
 from tests.conftest import make_clip
-from tests.evaluation.inputs import blur_clips
+from tests.runs.evaluation.inputs import blur_clips
 
 
 @pytest.fixture

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from dlvr_plugin.evaluation.json_text import format_json
+from dlvr_plugin.runs.evaluation.json_text import format_json
 from dlvr_plugin.tools.sweep.sweep_folder import Case, Measure, Run, Sweep, write_sweep
 
 METRICS = {

@@ -5,8 +5,8 @@ import json
 import pytest
 
 from dlvr_plugin.core.user_modules import load_user_classes
-from dlvr_plugin.run_checks.loss_options import find_drowned_losses
-from dlvr_plugin.run_checks.option_values import find_problems
+from dlvr_plugin.runs.checks.loss_options import find_drowned_losses
+from dlvr_plugin.runs.checks.option_values import find_problems
 from dlvr_plugin.tools.sweep.cases import make_plan
 from dlvr_plugin.tools.sweep.recorded_runs import join_recorded
 from dlvr_plugin.tools.sweep.sweep_file import read_sweep_file

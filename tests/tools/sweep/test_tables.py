@@ -5,7 +5,7 @@ import math
 import pytest
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.evaluation.json_text import format_json
+from dlvr_plugin.runs.evaluation.json_text import format_json
 from dlvr_plugin.tools.sweep.results import read_results
 from dlvr_plugin.tools.sweep.tables import collect_table, format_csv, format_latex, format_markdown, format_terminal
 from tests.tools.sweep.made_sweeps import PROTOCOL, add_measured, make_evaluation, make_sweep

@@ -12,12 +12,12 @@ import psutil
 import pytest
 
 from dlvr_plugin.core.errors import DataError, InvalidValueError
+from dlvr_plugin.data.video.probe import probe_video
+from dlvr_plugin.data.video.reader import read_frames
 from dlvr_plugin.tools.video_writing.concat import check_container, join_segments
 from dlvr_plugin.tools.video_writing.encoder import VideoWriter, choose_encoding
-from dlvr_plugin.video.probe import probe_video
-from dlvr_plugin.video.reader import read_frames
-from tests.video.ffmpeg_videos import FLAGS, SIZE, ffmpeg, make_video, pictures, planes_by_ffmpeg
-from tests.video.processing import packets, restore
+from tests.data.video.ffmpeg_videos import FLAGS, SIZE, ffmpeg, make_video, pictures, planes_by_ffmpeg
+from tests.data.video.processing import packets, restore
 
 X264 = ('-c:v', 'libx264', '-qp', '0', '-bf', '2')
 KEPT = ('matrix', 'is_full_range', 'transfer', 'primaries', 'chroma_location', 'pixel_format', 'display_matrix')

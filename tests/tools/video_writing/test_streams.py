@@ -5,10 +5,10 @@ from fractions import Fraction
 import av
 import pytest
 
-from dlvr_plugin.video.reader import read_frames
-from tests.video.ffmpeg_videos import ffmpeg
-from tests.video.flashes import FLASHES, clicks, write_flashes
-from tests.video.processing import packets, restore
+from dlvr_plugin.data.video.reader import read_frames
+from tests.data.video.ffmpeg_videos import ffmpeg
+from tests.data.video.flashes import FLASHES, clicks, write_flashes
+from tests.data.video.processing import packets, restore
 
 PICTURE = ('-f', 'lavfi', '-i', 'testsrc2=s=64x48:r=25:d=0.6')
 TONE = ('-f', 'lavfi', '-i', 'sine=d=0.6:r=48000')

@@ -13,13 +13,13 @@ import pytest
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.data.video.source import VideoSource
 from dlvr_plugin.tools.restoration import output
 from dlvr_plugin.tools.restoration.output import VideoOptions, VideoSegments, choose_container
 from dlvr_plugin.tools.video_writing.encoder import Encoding, VideoWriter, info_for_encoding
-from dlvr_plugin.video.source import VideoSource
 from tests.cli.restore_files import require, write_model
+from tests.data.video.ffmpeg_videos import FLAGS, ffmpeg, make_video
 from tests.helpers import REPOSITORY
-from tests.video.ffmpeg_videos import FLAGS, ffmpeg, make_video
 
 SIZE = (128, 256)
 COLORS = np.array([(0, 178, 65), (254, 0, 0), (16, 16, 16), (235, 235, 235)], np.uint8)

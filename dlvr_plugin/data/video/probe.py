@@ -1,0 +1,364 @@
+"""Reads video metadata: frame size, time base, color space and display orientation."""
+
+import re
+import struct
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, replace
+from fractions import Fraction
+from pathlib import Path
+from typing import Any, Literal
+
+import av
+import av.logging
+import numpy as np
+from av.container import InputContainer
+from av.packet import Packet
+from av.sidedata.sidedata import Type as SideDataType
+from av.video.frame import VideoFrame
+from av.video.stream import VideoStream
+
+from dlvr_plugin.core.basicsr_api import get_logger
+from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.filesystem.regular_files import check_regular
+from dlvr_plugin.data.video.color import LUMA_WEIGHTS, find_chroma_location
+from dlvr_plugin.data.video.timestamps import FrameTimes, can_seek, read_packets
+
+Untagged = Literal['auto', 'bt601', 'bt709', 'bt2020']
+"""The color matrix to assume for untagged video. 'auto' means BT.709 for 720 or more lines, and BT.601 otherwise."""
+
+_UNTAGGED_MATRICES = {'bt601': 'smpte170m', 'bt709': 'bt709', 'bt2020': 'bt2020nc'}
+_HD_LINES = 720
+# FFmpeg's names for the code points of ITU-T H.273.
+_MATRICES = {
+    0: 'gbr', 1: 'bt709', 4: 'fcc', 5: 'bt470bg', 6: 'smpte170m', 7: 'smpte240m', 8: 'ycgco', 9: 'bt2020nc',
+    10: 'bt2020c', 11: 'smpte2085', 12: 'chroma-derived-nc', 13: 'chroma-derived-c', 14: 'ictcp', 15: 'ipt-c2',
+    16: 'ycgco-re', 17: 'ycgco-ro',
+}  # fmt: skip
+_TRANSFERS = {
+    1: 'bt709', 4: 'gamma22', 5: 'gamma28', 6: 'smpte170m', 7: 'smpte240m', 8: 'linear', 9: 'log100', 10: 'log316',
+    11: 'iec61966-2-4', 12: 'bt1361e', 13: 'iec61966-2-1', 14: 'bt2020-10', 15: 'bt2020-12', 16: 'smpte2084',
+    17: 'smpte428', 18: 'arib-std-b67',
+}  # fmt: skip
+_PRIMARIES = {
+    1: 'bt709', 4: 'bt470m', 5: 'bt470bg', 6: 'smpte170m', 7: 'smpte240m', 8: 'film', 9: 'bt2020', 10: 'smpte428',
+    11: 'smpte431', 12: 'smpte432', 22: 'ebu3213',
+}  # fmt: skip
+UNKNOWN = 'unknown'
+"""The value for a transfer function or primaries that the file does not specify."""
+
+_HDR_TRANSFERS = ('smpte2084', 'arib-std-b67')
+_UNSPECIFIED = 2  # as a matrix, transfer or primaries
+_LIMITED_RANGE, _FULL_RANGE = 1, 2
+_INTERLACED_ORDERS = (2, 3, 4, 5)
+_IDENTITY = (65536, 0, 0, 0, 65536, 0, 0, 0, 1 << 30)
+_DEEPEST = 16
+_PQ_PEAK = 10_000  # cd/m2
+
+# Playlist formats are excluded regardless of the file extension, because they refer to other files or URLs.
+_FORMATS = (
+    'mov,matroska,avi,mpeg,mpegvideo,mpegts,asf,flv,yuv4mpegpipe,nut,ogg,ivf,obu,mxf,dv,h264,hevc,m4v,rm,wtv,gif,apng'
+)
+_MOST_FRAMES = 2**28  # about half a year of video; a larger declared count is a placeholder
+_logged_paths: set[Path] = set()  # files whose assumed color matrix has already been logged
+
+
+@dataclass(frozen=True)
+class VideoInfo:
+    """The metadata of a video stream. Properties that the file does not specify are filled in with defaults."""
+
+    path: Path
+    size: tuple[int, int]  # the coded height and width, before rotation
+    time_base: Fraction  # seconds per tick, the unit of timestamps
+    start: int  # the timestamp of the first frame in ticks
+    frame_rate: Fraction | None  # the average frames per second, None if unknown
+    num_frames: int  # the declared frame count, which can be slightly off; 0 if unknown
+    codec: str  # FFmpeg's name of the codec
+    pixel_format: str  # FFmpeg's name of the pixel format
+    bit_depth: int
+    matrix: str  # FFmpeg's name of the matrix between Y'CbCr and R'G'B'; 'gbr' if the file stores R'G'B'
+    transfer: str  # FFmpeg's name of the transfer characteristic, or 'unknown'
+    primaries: str  # FFmpeg's name of the primaries, or 'unknown'
+    is_full_range: bool
+    chroma_location: str  # the chroma siting: 'left', 'center', 'topleft', 'top', 'bottomleft' or 'bottom'
+    sample_aspect_ratio: Fraction  # the displayed width of a pixel divided by its height; 0 if unknown
+    display_matrix: tuple[int, ...] | None  # FFmpeg's 3x3 display transformation; None for the identity
+    is_interlaced: bool  # whether the file is flagged as interlaced
+    assumed: frozenset[str]  # the unspecified properties among 'matrix', 'range' and 'chroma_location'
+    has_alpha: bool = False  # whether the video has an alpha channel, which is ignored during reading
+    can_seek: bool = True  # whether exact seeking is possible; otherwise, decoding always starts from the beginning
+    peak_luminance: float = 0  # cd/m2 according to the HDR10 metadata, 0 if there is none
+
+    @property
+    def is_hdr(self) -> bool:
+        """Whether the video has an HDR transfer characteristic (PQ or HLG)."""
+        return self.transfer in _HDR_TRANSFERS
+
+    @property
+    def color_numbers(self) -> dict[str, int]:
+        """The ITU-T H.273 color tags for the restored video, by PyAV attribute name. RGB sources are tagged BT.709."""
+        matrix = 'bt709' if self.matrix == 'gbr' else self.matrix
+        is_full_range = self.is_full_range and self.matrix != 'gbr'
+        return {
+            'colorspace': _number_of(matrix, _MATRICES),
+            'color_range': _FULL_RANGE if is_full_range else _LIMITED_RANGE,
+            'color_primaries': _number_of(self.primaries, _PRIMARIES),
+            'color_trc': _number_of(self.transfer, _TRANSFERS),
+        }
+
+    @property
+    def frame_ticks(self) -> int:
+        """The average duration of a frame in ticks, assuming 25 frames per second if the rate is unknown."""
+        return max(1, round(1 / ((self.frame_rate or 25) * self.time_base)))
+
+    @property
+    def upright_size(self) -> tuple[int, int]:
+        """The frame height and width after rotation, ignoring the pixel aspect ratio."""
+        return self.size[::-1] if self.rotation % 180 else self.size
+
+    @property
+    def rotation(self) -> int:
+        """The counterclockwise display rotation in degrees: 0, 90, 180 or 270."""
+        if self.display_matrix is None:
+            return 0
+        angle = np.degrees(np.arctan2(-self.display_matrix[1], self.display_matrix[0]))
+        return round(float(angle) / 90) * 90 % 360
+
+
+def probe_video(path: str | Path, *, untagged: Untagged = 'auto') -> VideoInfo:
+    """Read the metadata of a video file, decoding only its first frame.
+
+    ``untagged`` is the color matrix to assume if the file does not specify one.
+
+    Raises:
+        DataError: The file cannot be opened, has no decodable frame, or uses an unsupported color format.
+    """
+    with open_video(path) as (container, stream):
+        stream.thread_type = 'SLICE'  # one frame is enough
+        packets, times = read_packets(container, stream)
+        frame, start = _first_frame(Path(path), packets, times)
+        info = _describe(Path(path), container, stream, frame, start, untagged)
+        return replace(info, can_seek=can_seek(container, stream, times))
+
+
+@contextmanager
+def open_video(path: str | Path) -> Iterator[tuple[InputContainer, VideoStream]]:
+    """Open a video file and yield the container and its video stream. Cover art does not count as a video stream.
+
+    Raises:
+        DataError: The path is not a regular file, has an unknown format, or has no video stream.
+    """
+    check_regular(path)
+    try:
+        # The 'file:' prefix prevents FFmpeg from interpreting the name as a URL.
+        container = av.open(
+            f'file:{path}', container_options={'format_whitelist': _FORMATS}, metadata_errors='backslashreplace'
+        )
+    except (av.FFmpegError, OSError, ValueError) as error:
+        raise DataError(
+            f'{path} cannot be opened as a video: the file is corrupt or has an unknown format ({error_text(error)}).'
+        ) from error
+    with container:
+        streams = [each for each in container.streams.video if not each.disposition & _COVER]
+        stream = container.streams.best('video')
+        stream = stream if stream in streams else next(iter(streams), None)
+        if not isinstance(stream, VideoStream) or stream.codec_context is None:
+            raise DataError(f'{path} cannot be opened as a video: no decodable video stream was found.')
+        # Older versions of torchvision enable PyAV's log. A decoder thread that logs needs the GIL, which PyAV holds
+        # while it frees the decoder and waits for that thread.
+        av.logging.set_level(None)
+        stream.thread_type = 'AUTO'
+        yield container, stream
+
+
+_COVER = av.stream.Disposition.attached_pic
+
+
+@contextmanager
+def ffmpeg_log_level(level: int) -> Iterator[None]:
+    """Enable FFmpeg's log temporarily, so that PyAV can capture it."""
+    previous = av.logging.get_level()
+    av.logging.set_level(level)
+    av.logging.set_skip_repeated(False)  # an earlier call may have logged the same line
+    try:
+        yield
+    finally:
+        av.logging.set_level(previous)
+
+
+def read_crop(path: Path) -> tuple[int, ...] | None:
+    """Return the pixels that the container hides on the left, right, top and bottom, or None if it hides none."""
+    with open_video(path) as (container, _), ffmpeg_log_level(av.logging.INFO):  # PyAV only exposes it in this text
+        text = container.dumps_format()  # type: ignore[attr-defined]
+    found = re.search(r'Frame [Cc]ropping: (\d+)/(\d+)/(\d+)/(\d+)', text)
+    return tuple(map(int, found.groups())) if found and any(map(int, found.groups())) else None
+
+
+def announced_frames(container: InputContainer, stream: VideoStream) -> int:
+    """Return the frame count from the file header, or 0 if the count is missing or implausible.
+
+    Recordings that were not finalized can have a missing or placeholder count.
+    """
+    number = stream.frames
+    if number <= 0:
+        rate = announced_rate(stream)
+        seconds = Fraction(container.duration or 0, av.time_base)
+        if not seconds and stream.duration and stream.time_base:
+            seconds = stream.duration * stream.time_base
+        number = int(seconds * rate + Fraction(1, 2)) if rate and seconds > 0 else 0
+    return number if 0 < number < _MOST_FRAMES else 0
+
+
+def _average_rate(stream: VideoStream) -> Fraction | None:
+    """Return the average frame rate, or None if it is unknown. Raw DV reports the inverse of its time base instead."""
+    return None if stream.container.format.name == 'dv' else stream.average_rate
+
+
+def announced_rate(stream: VideoStream) -> Fraction | None:
+    """Return the frame rate that a file declares, or None if it is unknown."""
+    return stream.guessed_rate or stream.average_rate or None
+
+
+def error_text(error: Exception) -> str:
+    """Return the message of an FFmpeg error, without the error number and file name."""
+    return str(getattr(error, 'strerror', None) or error)
+
+
+def _describe(
+    path: Path, container: InputContainer, stream: VideoStream, frame: VideoFrame, start: int, untagged: Untagged
+) -> VideoInfo:
+    """Build the ``VideoInfo`` from a stream and its first frame. Raise DataError for unsupported color formats."""
+    assumed: set[str] = set()
+    depth = max(component.bits for component in frame.format.components)
+    matrix, is_full_range = _matrix(path, frame, untagged, assumed), _is_full_range(stream, frame, assumed)
+    has_alpha = _has_alpha(stream, frame)
+    if depth > _DEEPEST or 'f' in frame.format.name.removesuffix('le').removeprefix('bayer')[-3:]:
+        raise DataError(
+            f'{path} uses the unsupported pixel format {frame.format.name}. Convert the video with ffmpeg first.'
+        )
+    location = find_chroma_location(frame)
+    if location == 'center' and not _is_center_explicit(stream.codec_context.codec.canonical_name, frame.format.name):
+        location = 'left'
+        assumed.add('chroma_location')
+    assert stream.time_base is not None
+    info = VideoInfo(
+        path=path,
+        size=(frame.height, frame.width),
+        time_base=stream.time_base,
+        start=start,
+        frame_rate=_average_rate(stream) or announced_rate(stream),
+        num_frames=announced_frames(container, stream),
+        codec=stream.codec_context.codec.canonical_name,
+        pixel_format=frame.format.name.replace('yuvj', 'yuv'),  # the range is stored separately
+        bit_depth=depth,
+        matrix=matrix,
+        transfer=_TRANSFERS.get(frame.color_trc, UNKNOWN),
+        primaries=_PRIMARIES.get(frame.color_primaries, UNKNOWN),
+        is_full_range=is_full_range,
+        chroma_location=location,
+        sample_aspect_ratio=stream.sample_aspect_ratio or Fraction(0),
+        display_matrix=_display_matrix(frame),
+        # PyAV 17, the last version for Python 3.10, exposes only the per-frame flag.
+        is_interlaced=frame.interlaced_frame
+        or getattr(stream.codec_context, 'field_order', None) in _INTERLACED_ORDERS,
+        assumed=frozenset(assumed),
+        has_alpha=has_alpha,
+        peak_luminance=_peak_luminance(frame),
+    )
+    _log_assumed_matrix(info, untagged)
+    return info
+
+
+def _first_frame(path: Path, packets: Iterator[Packet], times: FrameTimes) -> tuple[VideoFrame, int]:
+    """Return the first decodable frame and its timestamp."""
+    with suppress(av.FFmpegError, OSError):
+        for packet in packets:
+            times.mark(packet)
+            try:
+                frames = packet.decode()
+            except av.FFmpegError:
+                continue
+            if frames:
+                return frames[0], times.next(frames[0])
+    raise no_frame(path)
+
+
+def no_frame(path: Path) -> DataError:
+    """Create the exception to raise for a video file that has no decodable frames."""
+    return DataError(f'{path} has no decodable frames. The file may be truncated or corrupt, or use an unknown codec.')
+
+
+def _matrix(path: Path, frame: VideoFrame, untagged: Untagged, assumed: set[str]) -> str:
+    if frame.format.is_rgb or frame.format.name == 'pal8':
+        return 'gbr'
+    matrix = _MATRICES.get(frame.colorspace)
+    if matrix is None or matrix == 'gbr':  # 'gbr' is not a valid tag for Y'CbCr
+        assumed.add('matrix')
+        kind = ('bt709' if frame.height >= _HD_LINES else 'bt601') if untagged == 'auto' else untagged
+        return _UNTAGGED_MATRICES[kind]
+    if matrix not in LUMA_WEIGHTS:
+        raise DataError(
+            f'{path} uses the unsupported color matrix {matrix}. Use ffmpeg to convert the video to one of: '
+            f'{", ".join(LUMA_WEIGHTS)}.'
+        )
+    return matrix
+
+
+def _is_full_range(stream: VideoStream, frame: VideoFrame, assumed: set[str]) -> bool:
+    if frame.format.is_rgb or frame.format.name.startswith('yuvj') or frame.format.name == 'pal8':
+        return True
+    known = frame.color_range or stream.color_range
+    if not known:
+        assumed.add('range')
+    return known == _FULL_RANGE
+
+
+def _has_alpha(stream: VideoStream, frame: VideoFrame) -> bool:
+    if stream.metadata.get('alpha_mode') == '1':  # VP8 and VP9 store alpha separately from the decoded frame
+        return True
+    if frame.format.name == 'bgra' and stream.codec_context.codec.canonical_name == 'gif':  # GIFs always decode to BGRA
+        return bool((frame.to_ndarray()[..., 3] < 255).any())
+    return any(component.is_alpha for component in frame.format.components)
+
+
+def _is_center_explicit(codec: str, pixel_format: str) -> bool:
+    """Return True if a 'center' chroma location can be trusted for this codec, rather than being FFmpeg's default."""
+    return codec in ('mjpeg', 'mpeg1video') or (codec in ('h264', 'hevc', 'vvc') and '420' in pixel_format)
+
+
+def _display_matrix(frame: VideoFrame) -> tuple[int, ...] | None:
+    all_side_data: Any = frame.side_data  # its type stubs are incomplete
+    side_data = all_side_data.get(SideDataType.DISPLAYMATRIX)
+    if side_data is None:
+        return None
+    matrix = tuple(int(number) for number in np.frombuffer(bytes(side_data), np.int32))
+    return None if matrix == _IDENTITY else matrix
+
+
+def _peak_luminance(frame: VideoFrame) -> float:
+    """Return the peak luminance in cd/m2 from MaxCLL or the mastering display metadata, or 0 if both are missing.
+
+    Source: ``ff_determine_signal_peak`` in libavfilter; the layouts are in libavutil/mastering_display_metadata.h.
+    """
+    side_data: Any = frame.side_data
+    peak = 0.0
+    if (light := side_data.get(SideDataType.CONTENT_LIGHT_LEVEL)) is not None:
+        peak = struct.unpack_from('I', bytes(light))[0]
+    if not peak and (display := side_data.get(SideDataType.MASTERING_DISPLAY_METADATA)) is not None:
+        numerator, denominator, _, has_luminance = struct.unpack_from('4i', bytes(display), offset=72)
+        peak = numerator / denominator if has_luminance and denominator else 0
+    return min(peak, _PQ_PEAK)
+
+
+def _log_assumed_matrix(info: VideoInfo, untagged: Untagged) -> None:
+    if 'matrix' not in info.assumed or info.path in _logged_paths:
+        return
+    _logged_paths.add(info.path)
+    kind = next(kind for kind, matrix in _UNTAGGED_MATRICES.items() if matrix == info.matrix)
+    name = kind.upper().replace('BT', 'BT.')
+    reason = f' based on its frame height of {info.size[0]} pixels' if untagged == 'auto' else ''
+    get_logger().info(f'{info.path} does not specify a color matrix. Assuming {name}{reason}.')
+
+
+def _number_of(name: str, names: dict[int, str]) -> int:
+    return next((number for number, each in names.items() if each == name), _UNSPECIFIED)

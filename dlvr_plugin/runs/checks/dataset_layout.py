@@ -1,0 +1,259 @@
+"""Builds datasets after checking that the data has the layout that BasicSR's dataset classes expect.
+
+BasicSR's datasets compute frame numbers instead of listing files, and pair LQ and GT frames by position. Without these
+checks, mismatched data could crash a run after hours, or outputs could be compared with the wrong ground-truth frames.
+"""
+
+import os
+import re
+import weakref
+from collections.abc import Callable, Mapping, Sized
+from functools import lru_cache
+from pathlib import Path
+from typing import Any
+
+from basicsr.data import build_dataset
+from basicsr.utils import scandir
+
+from dlvr_plugin.core.basicsr_api import get_logger
+from dlvr_plugin.core.errors import DataError, InvalidValueError
+from dlvr_plugin.core.filesystem.regular_files import check_regular, read_list
+from dlvr_plugin.core.run_resources import RUN_RESOURCES
+from dlvr_plugin.data.clips.clip_store import ClipStore, check_pair, read_meta_info, release_lmdbs
+from dlvr_plugin.ops.frame_windows import Padding, window_indices
+
+_REDS_LENGTH = 100
+_REDS_PARTITIONS = {'REDS4': {'000', '011', '015', '020'}, 'official': set(map(str, range(240, 270)))}
+_PATH_KEYS = ('dataroot', 'meta_info')
+_TEST_SET_NAMES = ('vid4', 'reds4', 'redsofficial')
+
+
+def build_checked_dataset(options: Mapping[str, Any]) -> Any:
+    """Check that the files on disk match the dataset options, and build the dataset.
+
+    Raises:
+        DataError: The files that the section refers to are unusable.
+        InvalidValueError: An option does not match the data.
+        Exception: Any error raised by BasicSR's dataset classes.
+    """
+    check_layout(options)
+    return build_paired(build_dataset, options)
+
+
+def check_layout(options: Mapping[str, Any]) -> None:
+    """Raise UserError if the files do not have the layout that one of BasicSR's dataset classes expects."""
+    if (check := _CHECKS.get(options['type'])) is not None:
+        check(options)
+
+
+def pairs_by_position(options: Mapping[str, Any]) -> bool:
+    """Return True for BasicSR's video test datasets, which pair the n-th input folder with the n-th ground truth."""
+    return _CHECKS.get(options.get('type', '')) is _check_test_clips
+
+
+def build_paired(build: Callable[[Mapping[str, Any]], Any], options: Mapping[str, Any]) -> Any:
+    """Build a dataset. Raise DataError if it is an empty test set, or pairs a clip with another clip's ground truth."""
+    if pairs_by_position(options) and options.get('meta_info_file', '') is None:  # BasicSR would try to open None
+        options = {key: value for key, value in options.items() if key != 'meta_info_file'}
+    dataset = build(options)
+    if hasattr(dataset, '__dict__'):
+        RUN_RESOURCES.callback(_close_lmdbs, weakref.ref(dataset))
+    if options.get('phase', 'train') != 'train' and isinstance(dataset, Sized) and not len(dataset):
+        paths = [f'{key} ({value})' for key, value in options.items() if value and key.startswith(_PATH_KEYS)]
+        raise DataError(f'The dataset {options.get("name")} is empty. Check {" and ".join(paths) or "its options"}.')
+    if any(each.__name__ == 'VideoTestDataset' for each in type(dataset).__mro__):
+        _check_partners(info := getattr(dataset, 'data_info', {}))
+        _check_clip_names(info)
+    return dataset
+
+
+def _close_lmdbs(reference: Callable[[], Any]) -> None:
+    """Close the LMDBs of a dataset that outlives its run, as in a traceback. A process cannot open an LMDB twice."""
+    release_lmdbs()
+    files: Any = getattr(dataset := reference(), 'file_client', None)
+    if getattr(files, 'backend', None) == 'lmdb' and hasattr(dataset, 'io_backend_opt'):
+        for environment in getattr(files.client, '_client', {}).values():
+            environment.close()
+        dataset.file_client, dataset.io_backend_opt['type'] = None, 'lmdb'  # as before its first sample
+
+
+def _check_partners(info: Mapping[str, Any]) -> None:
+    """Check the folders that a dataset has paired. Their names may differ consistently, as in city and city_x4."""
+    frames = zip(info.get('lq_path', ()), info.get('gt_path', ()), strict=False)
+    pairs = sorted({(Path(lq).parent, Path(gt).parent) for lq, gt in frames if isinstance(lq, str)})
+    for lq, gt in pairs:
+        if lq.name == gt.name or lq.parent == gt.parent:
+            continue
+        lq_names, gt_names = ({each.name for each in clip.parent.glob('[!.]*') if each.is_dir()} for clip in (lq, gt))
+        lq_cores, gt_cores = _cores_of(frozenset(lq_names)), _cores_of(frozenset(gt_names))
+        fewer, more = sorted((set(lq_cores.values()), set(gt_cores.values())), key=len)
+        is_reordered = len(fewer) > 1 and fewer <= more and lq_cores.get(lq.name) != gt_cores.get(gt.name)
+        has_other_partner = lq.name in gt_names or gt.name in lq_names or is_reordered
+        are_all_renamed = len(lq_names) == len(gt_names) and not lq_names & gt_names
+        if has_other_partner or not (are_all_renamed or lq.name in gt.name or gt.name in lq.name):
+            raise DataError(
+                f'{lq} would be compared with {gt}, because BasicSR pairs clips by position. Give both folders the '
+                'same clips with the same names, or list the clips in a meta_info_file.'
+            )
+
+
+def _check_clip_names(info: Mapping[str, Any]) -> None:
+    """Reject listed clips such as a/000 and b/000. BasicSR names both 000, and reads the second one in their place."""
+    first_paths: dict[str, Any] = {}
+    for clip, index, path in zip(*(info.get(key, ()) for key in ('folder', 'idx', 'lq_path')), strict=False):
+        if str(index).startswith('0/') and first_paths.setdefault(clip, path) != path:
+            raise DataError(
+                f'The clips of {first_paths[clip]} and {path} both get the name {clip}, so BasicSR would confuse them. '
+                'Use type: ClipTestDataset, which supports nested folders.'
+            )
+
+
+@lru_cache(maxsize=2)
+def _cores_of(names: frozenset[str]) -> dict[str, tuple[str, ...]]:
+    """Return the words and numbers of each name, without the prefix and the suffix that all names share.
+
+    >>> sorted(_cores_of(frozenset({'clip01_x4', 'Clip10_x4'})).values())
+    [('1',), ('10',)]
+    """
+    cores = [tuple(word.lstrip('0') for word in re.findall(r'\d+|[^\W\d_]+', name.lower())) for name in names]
+    for _ in ('prefix', 'suffix'):
+        shared = len(os.path.commonprefix(cores))  # noqa: RUF071 (these are not paths)
+        cores = [each[shared:][::-1] for each in cores]
+    return dict(zip(names, cores, strict=True))
+
+
+def _check_reds(options: Mapping[str, Any]) -> None:
+    """Check that every sampled clip has at least 100 frames and is at least as large as the crop size.
+
+    ``REDSDataset`` and ``REDSRecurrentDataset`` assume both without checking.
+    """
+    kind, num_frame, gt_size = (options[name] for name in ('type', 'num_frame', 'gt_size'))
+    if (kind, num_frame) == ('REDSRecurrentDataset', 1):
+        raise InvalidValueError(f'num_frame must be at least 2 for {kind}, got 1. For single frames, use ClipDataset.')
+    step = max(options.get('interval_list') or [1])
+    reach = (num_frame - 1) * step + 1 if kind == 'REDSDataset' else num_frame * step
+    if reach > _REDS_LENGTH:
+        raise InvalidValueError(
+            f'num_frame is too large: {num_frame} frames with a frame interval of {step} span {reach} frames, but '
+            f'{kind} assumes a clip length of {_REDS_LENGTH} frames.'
+        )
+    held_out = _REDS_PARTITIONS.get(options.get('val_partition', ''), set())
+    samples_held_out = kind == 'REDSRecurrentDataset' and bool(options.get('test_mode'))
+    clips = read_meta_info(options['meta_info_file'])
+    if leaked := [clip for clip in clips if clip not in held_out and re.split(r'\D', clip)[0] in held_out]:
+        get_logger().warning(
+            f'val_partition: {options["val_partition"]} matches only exact names, and does not hold out {len(leaked)} '
+            f'parts of its test clips, such as {leaked[0]}. Remove them from {options["meta_info_file"]}.'
+        )
+    for clip, (length, size) in clips.items():
+        if (clip in held_out) != samples_held_out:
+            continue
+        if length < _REDS_LENGTH:
+            raise DataError(
+                f'Clip {clip} has {length} frames, but {kind} requires {_REDS_LENGTH}. Use type: ClipDataset instead.'
+            )
+        if min(size) < gt_size:
+            raise InvalidValueError(
+                f'gt_size must be at most {min(size)}, got {gt_size}. The frames of clip {clip} are only '
+                f'{size[0]}x{size[1]} pixels (h x w).'
+            )
+
+
+def _check_vimeo(options: Mapping[str, Any]) -> None:
+    """Warn about a line that is not a sequence. The dataset fails only when it samples that line."""
+    for number, line in read_list(file := options['meta_info_file']).items():
+        if line.split(' ')[0].count('/') != 1:
+            get_logger().warning(
+                f'{file}:{number}: expected a sequence such as 00001/0001, got {line[:60]!r}. Remove it.'
+            )
+            return
+
+
+def _check_test_clips(options: Mapping[str, Any]) -> None:
+    """Check that the LQ and GT test clips match and have enough frames for ``num_frame`` and the padding mode."""
+    if options['name'].lower() not in _TEST_SET_NAMES:
+        raise InvalidValueError(
+            f'name must be one of {", ".join(_TEST_SET_NAMES)} for {options["type"]}, got {options["name"]!r}. For '
+            'other names, use type: ClipTestDataset.'
+        )
+    for name in ('dataroot_gt', 'dataroot_lq'):
+        if (Path(options[name]) / 'data.mdb').is_file():
+            raise DataError(
+                f'{options[name]} is an LMDB, but {options["type"]} supports only folders of frames. Use type: '
+                'ClipTestDataset instead.'
+            )
+    gt_store, lq_store = (
+        ClipStore(options[name], is_lmdb=False, allow_images=False) for name in ('dataroot_gt', 'dataroot_lq')
+    )
+    meta_info_file, padding, num_frame = options.get('meta_info_file'), options.get('padding'), options['num_frame']
+    clips = list(read_meta_info(meta_info_file) if meta_info_file else {**gt_store.clips, **lq_store.clips})
+    if not meta_info_file and any('/' in clip for clip in clips):
+        raise DataError(
+            f'{gt_store.root} has clips in nested folders, but {options["type"]} searches only its direct subfolders. '
+            'Use type: ClipTestDataset instead.'
+        )
+    for clip in clips:
+        _check_clip_pair(gt_store, lq_store, clip)
+        length = len(gt_store.clips[clip].frames)
+        if padding and num_frame % 2 and _pads_beyond(length, num_frame, padding):
+            raise InvalidValueError(
+                f'num_frame is too large: clip {clip} has only {length} frames, which is too short for a window of '
+                f'{num_frame} frames with the padding mode {padding}. Reduce num_frame or set padding: replicate.'
+            )
+
+
+def _check_clip_pair(gt_store: ClipStore, lq_store: ClipStore, clip: str) -> None:
+    for store in (gt_store, lq_store):
+        if clip not in store.clips:
+            raise DataError(
+                f'Clip {clip} is missing from {store.root}. Add it, or list only the clips to test in a meta_info_file.'
+            )
+        for frame in store.clips[clip].frames:
+            check_regular(store.root / frame)  # BasicSR silently skips anything that is not a regular file
+    # If the counts match, the names may differ, for example by a suffix.
+    if len(gt_store.clips[clip].frames) != len(lq_store.clips[clip].frames):
+        check_pair(gt_store, lq_store, clip)
+
+
+def _check_pair_names(options: Mapping[str, Any]) -> None:
+    """Raise a DataError that lists the LQ and GT images that have no counterpart in the other folder.
+
+    BasicSR's own error only reports that the file counts differ.
+    """
+    if options['io_backend']['type'] != 'disk' or options.get('meta_info_file') or options.get('meta_info'):
+        return
+    gt_root, lq_root = Path(options['dataroot_gt']), Path(options['dataroot_lq'])
+    for root in (gt_root, lq_root):
+        if not root.is_dir():
+            raise DataError(f'{root} does not exist or is not a folder. Check dataroot_gt and dataroot_lq.')
+    template = options.get('filename_tmpl') or '{}'
+    partners = {template.format(Path(name).stem) + Path(name).suffix: name for name in scandir(str(gt_root))}
+    lq_names = set(scandir(str(lq_root)))
+    unpaired = [gt_root / partners[name] for name in partners.keys() - lq_names]
+    unpaired += [lq_root / name for name in lq_names - partners.keys()]
+    if unpaired:
+        raise DataError(
+            f'Found {len(unpaired)} unpaired file(s) in the LQ and GT folders: '
+            f'{", ".join(map(str, sorted(unpaired)[:10]))}{", ..." * (len(unpaired) > 10)}. '
+            'Remove them, or set filename_tmpl if the LQ names have a suffix.'
+        )
+
+
+def _pads_beyond(length: int, num_frame: int, padding: Padding) -> bool:
+    """Return True if temporal padding would produce out-of-range frame indices because the clip is too short."""
+    ends = {*range(min(length, num_frame)), *range(max(length - num_frame, 0), length)}
+    reached = {index for end in ends for index in window_indices(end, length, num_frame, padding)}
+    return bool(reached) and (min(reached) < 0 or max(reached) >= length)
+
+
+_CHECKS: dict[str, Callable[[Mapping[str, Any]], None]] = {
+    'PairedImageDataset': _check_pair_names,
+    'RealESRGANPairedDataset': _check_pair_names,
+    'REDSDataset': _check_reds,
+    'REDSRecurrentDataset': _check_reds,
+    'Vimeo90KDataset': _check_vimeo,
+    'Vimeo90KRecurrentDataset': _check_vimeo,
+    'VideoTestDataset': _check_test_clips,
+    'VideoTestDUFDataset': _check_test_clips,
+    'VideoRecurrentTestDataset': _check_test_clips,
+}

@@ -1,0 +1,153 @@
+"""Static validation of options: wrong types, misspelled keys, and values that would only fail later in a run."""
+
+import os
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import pairwise
+from typing import Any
+
+from dlvr_plugin.core.system import unused_gpu_problem
+from dlvr_plugin.core.typed_values import show_number
+from dlvr_plugin.options.problems import KeyPath, OptionsError, Problem, dotted, format_report
+from dlvr_plugin.options.run import run_options
+from dlvr_plugin.options.set_names import distinct_names
+from dlvr_plugin.options.yaml_reader import Document
+from dlvr_plugin.runs.checks.loss_options import find_drowned_losses, find_loop_arguments, find_wrong_weights
+
+_MAX_WORKERS_PER_CORE = 4
+_MAX_BLOCKS, _MAX_CHANNELS = 10**4, 10**6  # per network
+_WORKERS_ALWAYS_ALLOWED = 64  # regardless of the core count, because option files may target larger machines
+
+
+def find_problems(
+    opt: dict[str, Any], *, is_train: bool, num_gpu: int | None = None
+) -> tuple[dict[str, Any], list[Problem]]:
+    """Validate options without reading any data or weights. Pass ``num_gpu=None`` to skip the GPU count check.
+
+    Returns:
+        A tuple of the normalized options and a list of validation errors. Values are cast to their declared types
+        (for example, ``!!float 5e3`` to an integer), and ``~`` in paths is expanded to the home directory.
+    """
+    checked, problems = check_types(opt, is_train=is_train)
+    if not problems:
+        problems = [Problem(key, message) for key, message in _find_wrong_numbers(checked, num_gpu)]
+        problems += [*find_loop_arguments(checked), *find_wrong_weights(checked)]
+    return checked, problems
+
+
+def _find_wrong_numbers(opt: Mapping[str, Any], num_gpu: int | None) -> Iterator[tuple[KeyPath, str]]:
+    wanted = opt.get('num_gpu')
+    if num_gpu is not None and isinstance(wanted, int) and wanted > num_gpu:
+        advice = f'only {num_gpu}. Set it to {num_gpu} or auto' if num_gpu else 'no usable GPU. Set it to 0 or auto'
+        yield ('num_gpu',), f'is {wanted}, but this machine has {advice}. {unused_gpu_problem()}'.strip()
+    limit = max(_MAX_WORKERS_PER_CORE * (os.cpu_count() or 1), _WORKERS_ALWAYS_ALLOWED)
+    for phase, dataset in (opt.get('datasets') or {}).items():
+        if (number := dataset.get('num_worker_per_gpu') or 0) > limit:
+            yield (
+                ('datasets', phase, 'num_worker_per_gpu'),
+                f'must be at most {limit} on this machine, got {number}. Try one or two workers per CPU core.',
+            )
+    for name in opt:
+        if name.startswith('network_'):
+            for key, value in opt[name].items():
+                limit = _MAX_BLOCKS if 'block' in key else _MAX_CHANNELS
+                if isinstance(value, int) and value > limit:  # building such a network would exhaust the memory
+                    yield (name, key), f'must be at most {limit}, got {show_number(value)}.'
+    if 'train' in opt:
+        yield from _check_schedules(opt['train'])
+    if val := opt.get('val'):
+        yield from _check_best(val, opt['datasets'])
+
+
+def _check_schedules(train: Mapping[str, Any]) -> Iterator[tuple[KeyPath, str]]:
+    total, init_iters = int(train['total_iter']), train.get('init_t_iters') or 0
+    if init_iters > total:
+        yield (
+            ('train', 'init_t_iters'),
+            f'must be at most total_iter ({total}), which includes these iterations, got {init_iters}.',
+        )
+        return
+    for name, last in (('scheduler', total - init_iters), ('scheduler_t', total)):
+        options = train.get(name) or {}
+        key: KeyPath = ('train', name)
+        for each in ('milestones', 'restarts'):
+            if any(later < earlier for earlier, later in pairwise(options.get(each) or ())):
+                yield (*key, each), f'must be in ascending order, got {options[each]}.'
+        listed = 'periods' if 'periods' in options else 'restarts'
+        numbers, weights = (len(options.get(each, (1,))) for each in (listed, 'restart_weights'))
+        if options and numbers != weights:
+            yield (*key, 'restart_weights'), f'must have as many entries as {listed} ({numbers}), got {weights}.'
+        if (end := sum(options.get('periods', (last,)))) < last - 1:
+            yield (*key, 'periods'), f'must cover all {last} iterations, but the periods add up to {end}.'
+
+
+def _check_best(val: Mapping[str, Any], datasets: Mapping[str, Any]) -> Iterator[tuple[KeyPath, str]]:
+    """Yield a validation error if ``val.keep_best`` refers to a metric or dataset that is not configured."""
+    if not (wanted := val.get('keep_best')):
+        return
+    set_name, _, name = wanted.rpartition('/')
+    metrics = val.get('metrics') or {}
+    sets = [each for phase, each in distinct_names(datasets).items() if phase.startswith('val')]
+    if name not in metrics or (set_name and set_name not in sets):
+        yield (
+            ('val', 'keep_best'),
+            f'must be one of the metrics ({", ".join(metrics) or "none"}), or SET/METRIC with one of the validation '
+            f'sets ({", ".join(map(str, sets)) or "none"}), got {wanted!r}.',
+        )
+
+
+def is_training(opt: dict[str, Any]) -> bool:
+    """Return True if the options describe a training run rather than a test."""
+    datasets = opt.get('datasets')
+    return 'train' in opt or (isinstance(datasets, dict) and 'train' in datasets)
+
+
+def check_types(opt: dict[str, Any], *, is_train: bool) -> tuple[dict[str, Any], list[Problem]]:
+    """Check for unknown keys, missing keys and type errors, and return the normalized options and the errors found."""
+    found: list[Problem] = []
+    checked = run_options(is_train).check(opt, (), found)
+    _expand_home(checked)
+    return checked, [each for each in found if not each.is_harmless]
+
+
+def find_warnings(document: Document, *, is_train: bool) -> list[str]:
+    """Return a warning for each key and each loss in the option file that has no effect."""
+    found: list[Problem] = []
+    checked = run_options(is_train).check(document.value, (), found)
+    found += find_drowned_losses(checked)
+    return _report(document, [each for each in found if each.is_harmless])
+
+
+def check_options(document: Document, *, is_train: bool, num_gpu: int | None = None) -> dict[str, Any]:
+    """Return the options of a parsed file cast to their declared types, or raise OptionsError with all problems."""
+    checked, problems = find_problems(document.value, is_train=is_train, num_gpu=num_gpu)
+    refuse(document, problems)
+    return checked
+
+
+def refuse(document: Document, problems: Sequence[Problem]) -> None:
+    """Raise an OptionsError listing the given validation errors in line order, if there are any."""
+    if problems:
+        ordered = sorted(problems, key=lambda problem: _line(document.place(problem.key)))
+        raise OptionsError(format_report(document.name, _report(document, ordered)), ordered)
+
+
+def _report(document: Document, problems: Sequence[Problem]) -> list[str]:
+    """Format each validation error as a line with its location and key, and remove duplicate lines."""
+    lines = [f'{document.place(each.key)}: {dotted(each.key)}: {each.message}' for each in problems]
+    return list(dict.fromkeys(lines))
+
+
+def _line(place: str) -> tuple[bool, int]:
+    """Return a sort key that orders errors by line number and puts errors in command-line overrides last."""
+    number = place.rpartition(':')[-1]
+    return (not number.isdigit() or place.startswith('--'), int(number) if number.isdigit() else 0)
+
+
+def _expand_home(opt: dict[str, Any]) -> None:
+    """Expand a leading ``~`` in paths to the home folder, as BasicSR does."""
+    datasets = opt['datasets'] if isinstance(opt.get('datasets'), dict) else {}
+    for section in (opt.get('path', {}), *datasets.values()):
+        for key, value in section.items() if isinstance(section, dict) else ():
+            is_path = str(key).startswith(('dataroot_', 'pretrain_network', 'resume_state', 'meta_info'))
+            if is_path and isinstance(value, str):
+                section[key] = os.path.expanduser(value)

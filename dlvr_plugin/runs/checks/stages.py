@@ -1,0 +1,160 @@
+"""The entry point of the checks of a training or test run. It lists them in the order in which a run reaches them.
+
+1. Options, when the file has been read. The ``dlvr`` commands call ``check_options`` and ``find_warnings``
+   (``option_values``, ``loss_options``). BasicSR's training script calls ``check_training_file``
+   (``script_arguments``). If a file uses the plugin, BasicSR's unmodified scripts also log the errors of
+   ``option_values`` as warnings, through ``TolerantOptions`` in ``basicsr_integration.scripts.command_line``.
+2. Data, when a dataset is built. The ``dlvr`` commands call ``build_checked_dataset`` (``dataset_layout``,
+   ``sample_errors``), and BasicSR's scripts call ``build_explained_dataset`` (``script_datasets``).
+3. Weights, when the model has been built. ``check_start`` reports a checkpoint that fits only in part
+   (``loaded_tensors``). Just before that, BasicSR's scripts report options without effect, with
+   ``warn_of_wrong_arguments`` (``script_arguments``), ``warn_of_drowned_losses`` (``loss_options``) and
+   ``reject_misplaced_losses`` (``built_losses``).
+4. The first step. ``check_start`` then takes a trial step (``trial_step``) or watches the real one (``step_watch``,
+   ``step_errors``), and tries the first validation frame (``validation_errors``, ``loop_fit``, ``network_fit``). Last,
+   it compares the starting model's output with the data (``first_mismatch``, ``starting_point``, ``pairs``,
+   ``shifts``). During the first steps, ``LossUse`` reports unused losses (``loss_use``, ``loss_sections``,
+   ``loss_advice``).
+
+The manual calls ``check_start`` "the start check". It changes no weight, random state or sample order, and rejects only
+a run that has failed or has loaded no tensor. It calls only known code (see ``is_known_code``), and only observes the
+real calls of a user's code.
+
+The checks of how a run is launched stay with the code that launches it: ``check_launcher`` in ``options.arguments``,
+``check_devices`` in ``core.run_devices``, and ``reject_ignored_options`` in ``basicsr_integration.scripts``.
+"""
+
+from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager, nullcontext
+from functools import partial
+from typing import Any
+
+from dlvr_plugin.core.basicsr_api import get_logger
+from dlvr_plugin.core.errors import CheckpointError
+from dlvr_plugin.core.known_code import is_known_code
+from dlvr_plugin.core.wrappers import wrap
+from dlvr_plugin.options.capabilities import capabilities_of
+from dlvr_plugin.runs.checks.built_losses import reject_misplaced_losses
+from dlvr_plugin.runs.checks.dataset_layout import build_checked_dataset
+from dlvr_plugin.runs.checks.first_mismatch import Pairs, compare_with_data, find_option_mismatch
+from dlvr_plugin.runs.checks.loaded_tensors import describe_partial_loads
+from dlvr_plugin.runs.checks.loss_options import warn_of_drowned_losses
+from dlvr_plugin.runs.checks.loss_use import LossUse
+from dlvr_plugin.runs.checks.option_values import check_options, find_warnings
+from dlvr_plugin.runs.checks.script_arguments import check_training_file, warn_of_wrong_arguments
+from dlvr_plugin.runs.checks.script_datasets import build_explained_dataset
+from dlvr_plugin.runs.checks.skipping import skipped_on_error
+from dlvr_plugin.runs.checks.step_errors import report_broadcasts
+from dlvr_plugin.runs.checks.step_watch import watch_first_steps
+from dlvr_plugin.runs.checks.validation_errors import explaining_validation, find_misfit, validate_and_explain
+from dlvr_plugin.runs.evaluation.validation import try_validation
+
+__all__ = [  # noqa: RUF022  in the order of the stages
+    'check_options',
+    'find_warnings',
+    'check_training_file',
+    'build_checked_dataset',
+    'build_explained_dataset',
+    'warn_of_wrong_arguments',
+    'warn_of_drowned_losses',
+    'reject_misplaced_losses',
+    'check_start',
+    'Pairs',
+    'LossUse',
+]
+
+_Naming = Callable[..., AbstractContextManager[Any]]
+
+
+def check_start(
+    model: Any,
+    loaders: Mapping[str, Any],
+    *,
+    train_set: Any = None,
+    pairs: Pairs = 'known',
+    has_own_loop: bool = False,
+    trial_step: Callable[[], object] | None = None,
+    naming: _Naming = lambda *key: nullcontext(),
+) -> None:
+    """Check a newly built model against its checkpoint and data, log the warnings, and watch its first steps.
+
+    The warnings are also stored in ``model.start_warnings``, and a loss that broadcasts over a ground-truth window in
+    ``model.start_conflicts``. ``model.explaining_validation(loader)`` explains the errors of the plugin's loop.
+
+    Args:
+        model: A BasicSR model.
+        loaders: The validation or test loaders, by their key in ``datasets``.
+        train_set: The training dataset, which is not read itself.
+        pairs: The datasets on which the generator is compared with plain upscaling. Only a dry run may pass 'all',
+            which also calls a user's generator and reads a user's datasets.
+        has_own_loop: Whether the model validates with its own loop instead of the plugin's.
+        trial_step: Runs a training step and undoes it. Without it, the first real steps are watched.
+        naming: Returns a context manager that adds the location of an option section to errors.
+
+    Raises:
+        UserError: If the checkpoint supplies no tensor, or the first validation frame or the trial step fails.
+    """
+    model.start_warnings, model.start_conflicts = [], []
+    # A user's script or model may load weights, convert the frames or call the networks in any way.
+    is_known = capabilities_of(model.opt).has_safeguards and is_known_code(model)
+    with naming():
+        _check_weights(model, is_known=is_known)
+        if model.opt['is_train']:
+            _check_first_step(model, trial_step)
+    model.explaining_validation = partial(explaining_validation, model, dict(loaders), is_padded=True)
+    if has_own_loop:
+        _check_own_validation(model, loaders, is_known=is_known)
+    else:
+        _try_first_frames(model, loaders, naming, may_run_anything=pairs == 'all')
+    if is_known:
+        _check_starting_model(model, loaders, train_set, pairs)
+
+
+def _warn(found: list[str], text: str) -> None:
+    found.append(text)
+    get_logger().warning(text)
+
+
+def _check_weights(model: Any, *, is_known: bool) -> None:
+    with skipped_on_error('the loaded tensors', CheckpointError):
+        for text in describe_partial_loads(model, is_known=is_known):
+            _warn(model.start_warnings, text)
+
+
+def _check_first_step(model: Any, trial_step: Callable[[], object] | None) -> None:
+    warnings, conflicts = model.start_warnings, model.start_conflicts
+    with skipped_on_error('the first steps'):
+        report_broadcasts(model, partial(_warn, conflicts), partial(_warn, warnings))
+        watch_first_steps(model, is_strict=trial_step is not None)
+    if trial_step is not None:
+        num_logged = len(warnings)
+        trial_step()
+        for text in (*conflicts, *warnings[num_logged:]):  # the log is muted during that step
+            get_logger().warning(text)
+
+
+def _try_first_frames(model: Any, loaders: Mapping[str, Any], naming: _Naming, *, may_run_anything: bool) -> None:
+    is_known_script = capabilities_of(model.opt).has_safeguards
+    for section, loader in loaders.items():
+        guard = naming('datasets', section) if is_known_script else skipped_on_error(f'datasets.{section}')
+        with guard, model.explaining_validation(loader):
+            try_validation(model, loader, may_run_anything=may_run_anything)
+
+
+def _check_own_validation(model: Any, loaders: Mapping[str, Any], *, is_known: bool) -> None:
+    if is_known and model.opt['is_train']:
+        for section, loader in loaders.items():
+            with skipped_on_error(f'datasets.{section}'):
+                if misfit := find_misfit(model, section, loader.dataset, is_padded=False):
+                    _warn(model.start_warnings, f'{misfit} The first validation will fail.')
+    if loaders:
+        model.validation = wrap(model.validation, partial(validate_and_explain, model, dict(loaders)))
+
+
+def _check_starting_model(model: Any, loaders: Mapping[str, Any], train_set: Any, pairs: Pairs) -> None:
+    with skipped_on_error('the starting model'):
+        datasets = {'train': train_set} if train_set is not None else {}
+        datasets |= {section: loader.dataset for section, loader in loaders.items()}
+        # One mismatch also causes the later ones, which would only name wrong causes.
+        if mismatch := find_option_mismatch(model, datasets) or compare_with_data(model, datasets, pairs):
+            _warn(model.start_warnings, mismatch)

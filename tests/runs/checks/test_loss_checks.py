@@ -1,0 +1,136 @@
+"""Losses that another loss drowns cause a warning, and arguments for custom loops are rejected for stock models."""
+
+import pytest
+from basicsr.losses.basic_loss import L1Loss
+from basicsr.models.sr_model import SRModel
+from basicsr.utils.registry import LOSS_REGISTRY, MODEL_REGISTRY
+
+from dlvr_plugin import LearnedPerceptualLoss
+from dlvr_plugin.runs.checks.loss_options import warn_of_drowned_losses
+from dlvr_plugin.runs.checks.option_values import find_warnings
+from tests.options.checking import lines
+from tests.options.examples import CLIPS, GAN, VGG, read
+
+PIXEL, PERCEPTUAL = 'train.pixel_opt', 'train.perceptual_opt'
+SUM, LEARNED = {'type': 'CharbonnierLoss', 'reduction': 'sum'}, {'type': 'LearnedPerceptualLoss'}
+SUMMED_HUBER, FROZEN = {**SUM, 'type': 'HuberLoss'}, {'type': 'DiscriminativeSpaceLoss'}
+COUNT = 16 * 3 * 128**2  # values per batch in the base file
+WITH_T = {'host_model': 'SRModel', 'network_t': {'type': 'LossNetT'}, 'train.optim_t': {'type': 'Adam', 'lr': 0.1}}
+SPACE, ADVERSARIAL = ({**WITH_T, 'model_type': f'{name}Model'} for name in ('DiscriminativeSpace', 'Adversarial'))
+PLUGIN_LOSSES = (
+    'AntialiasingLoss',
+    'LearnedPerceptualLoss',
+    'DiscriminativeSpaceLoss',
+    'LPIPSLoss',
+    'WarpingLoss',
+    'AmplitudeLoss',
+)
+
+
+def warnings_of(changes):
+    return [each for each in find_warnings(read(changes), is_train=True) if 'almost no effect' in each]
+
+
+@pytest.mark.parametrize(
+    ('tsa_iter', 'loss', 'count'), [(50_000, LEARNED, 1), (100, LEARNED, 0), (None, LEARNED, 0), (50_000, None, 0)]
+)
+def test_warmup_that_outlasts_fine_tuning_causes_a_warning(tsa_iter, loss, count, host_log):
+    train = {'tsa_iter': tsa_iter, 'total_iter': 3000, 'pixel_opt': {'type': 'HuberLoss'}, 'perceptual_opt': loss}
+    warn_of_drowned_losses({'model_type': 'EDVRModel', 'train': train})
+    assert sum('train.tsa_iter is 50000' in line for line in host_log) == len(host_log) == count
+
+
+@pytest.mark.parametrize(
+    ('changes', 'parts'),
+    [
+        *(({PIXEL: SUM, PERCEPTUAL: {'type': name}}, [f'{PIXEL}.reduction', name]) for name in PLUGIN_LOSSES),
+        *(
+            ({PIXEL: {**SUM, 'type': name}, PERCEPTUAL: LEARNED}, [f'{COUNT:,}', 'reduction: mean'])
+            for name in ('L1Loss', 'MSELoss', 'HuberLoss')
+        ),
+        ({PIXEL: {**SUM, 'loss_weight': 0.001}, PERCEPTUAL: LEARNED}, ['0.001']),
+        ({PIXEL: SUM, PERCEPTUAL: {**LEARNED, 'loss_weight': 100}}, [PERCEPTUAL]),
+        ({**CLIPS, PIXEL: SUM, PERCEPTUAL: LEARNED}, [f'{16 * 15 * 3 * 256**2:,}']),
+        ({**GAN, 'model_type': 'SRGANModel', 'train.ldl_opt': SUM, PIXEL: LEARNED}, ['ldl_opt.reduction', PIXEL]),
+        ({**GAN, 'model_type': 'RealESRGANModel', PIXEL: SUM, PERCEPTUAL: LEARNED}, [PERCEPTUAL]),
+        ({**SPACE, PIXEL: SUM}, ['train.discriminative_opt']),
+        ({**SPACE, PIXEL: SUM, 'train.discriminative_opt': {'content_weight': 0}}, ['train.discriminative_opt']),
+        ({**ADVERSARIAL, PIXEL: SUM, PERCEPTUAL: LEARNED}, ['train.adversarial_opt', PERCEPTUAL]),
+        ({f'{PIXEL}.loss_weight': 1e5, PERCEPTUAL: LEARNED}, [f'{PIXEL}.loss_weight', PERCEPTUAL]),
+    ],
+)
+def test_drowned_loss_causes_one_warning(changes, parts):
+    (warning,) = warnings_of(changes)
+    assert all(part in warning for part in parts), warning
+
+
+@pytest.mark.parametrize(
+    ('pixel', 'perceptual', 'weight'),
+    [
+        (SUMMED_HUBER, FROZEN, 1),
+        (SUMMED_HUBER, {'type': 'ContentMatchingLoss', 'loss_weight': 4}, 4),
+        (SUMMED_HUBER, {**FROZEN, 'loss_weight': 0.1}, 0.1),
+        ({'type': 'CombinedLoss', 'losses': [SUMMED_HUBER, FROZEN], 'weights': [2, 1]}, None, 0.5),
+        (SUMMED_HUBER, LEARNED, 1),
+        (SUM, FROZEN, 1),
+    ],
+)
+def test_warning_advises_the_weight_ratio_of_the_mixing_guide(pixel, perceptual, weight):
+    (warning,) = warnings_of({PIXEL: pixel, PERCEPTUAL: perceptual})
+    assert warning.endswith(f'a loss_weight of about {weight}.')
+
+
+@pytest.mark.parametrize(
+    'changes',
+    [
+        {PIXEL: SUM},
+        {PIXEL: {**SUM, 'type': 'HuberLoss'}},
+        {PIXEL: SUM, PERCEPTUAL: VGG},
+        {f'{PIXEL}.loss_weight': 15, PERCEPTUAL: {**LEARNED, 'loss_weight': 0.01}},
+        {PIXEL: {**SUM, 'loss_weight': 1 / COUNT}, PERCEPTUAL: LEARNED},
+        {PIXEL: SUM, PERCEPTUAL: {**LEARNED, 'loss_weight': COUNT / 10}},
+        {PIXEL: SUM, PERCEPTUAL: {**LEARNED, 'loss_weight': 0}},
+        {PIXEL: {**SUM, 'loss_weight': '1e-6'}, PERCEPTUAL: LEARNED},
+        {PIXEL: SUM, PERCEPTUAL: {'type': 'DiscriminativeSpaceLoss', 'content_weight': COUNT}},
+        {**SPACE, PIXEL: SUM, 'train.discriminative_opt': {'content_weight': COUNT}},
+        {**ADVERSARIAL, PIXEL: {**SUM, 'loss_weight': 1 / COUNT}},
+        {'train.ldl_opt': SUM, PERCEPTUAL: LEARNED},  # SRModel ignores it
+        {PIXEL: {**SUM, 'reduction': []}, PERCEPTUAL: {**LEARNED, 'loss_weight': 'x'}, 'datasets': 3},
+    ],
+)
+def test_balanced_losses_cause_no_warning(changes):
+    assert warnings_of(changes) == []
+
+
+def test_custom_subclasses_and_their_defaults_count(monkeypatch):
+    class Summed(L1Loss):
+        def __init__(self, reduction='sum'):
+            super().__init__(reduction=reduction)
+
+    monkeypatch.setitem(LOSS_REGISTRY._obj_map, 'Summed', Summed)
+    monkeypatch.setitem(LOSS_REGISTRY._obj_map, 'Mine', type('Mine', (LearnedPerceptualLoss,), {}))
+    assert len(warnings_of({PIXEL: {'type': 'Summed'}, PERCEPTUAL: {'type': 'Mine'}})) == 1
+
+
+@pytest.mark.parametrize(
+    ('changes', 'key'),
+    [
+        ({PERCEPTUAL: {**LEARNED, 'reduction': 'none'}}, f'{PERCEPTUAL}.reduction'),
+        ({f'{PIXEL}.reduction': 'none'}, f'{PIXEL}.reduction'),
+        (
+            {**GAN, 'model_type': 'RealESRGANModel', 'queue_size': 192, f'{PIXEL}.reduction': 'none'},
+            f'{PIXEL}.reduction',
+        ),
+        ({**SPACE, PIXEL: {'type': 'HuberLoss', 'reduction': 'none'}}, f'{PIXEL}.reduction'),
+        ({**CLIPS, PERCEPTUAL: {**LEARNED, 'time_dim': 2}}, f'{PERCEPTUAL}.time_dim'),
+    ],
+)
+def test_arguments_for_custom_loops_are_rejected_by_name(changes, key):
+    assert [line.partition(':')[0] for line in lines(read(changes).value)] == [key]
+
+
+@pytest.mark.parametrize('method', ['init_training_settings', 'optimize_parameters'])
+def test_custom_models_may_use_unreduced_losses(monkeypatch, method):
+    name = f'Own_{method}'
+    monkeypatch.setitem(MODEL_REGISTRY._obj_map, name, type(name, (SRModel,), {method: lambda self: None}))
+    assert lines(read({'model_type': name, PERCEPTUAL: {**LEARNED, 'reduction': 'none', 'time_dim': 2}}).value) == []

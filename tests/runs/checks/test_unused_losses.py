@@ -1,0 +1,403 @@
+"""A configured loss that the model never builds or never calls is reported, with options that make it train."""
+
+import inspect
+import re
+import socket
+import textwrap
+from copy import deepcopy
+
+import pytest
+import torch
+import yaml
+from basicsr.losses import build_loss
+from basicsr.models.sr_model import SRModel
+from basicsr.utils.registry import LOSS_REGISTRY, MODEL_REGISTRY
+
+from dlvr_plugin import losses
+from dlvr_plugin.cli.main import main
+from dlvr_plugin.method._runtime.call_record import RECORDS
+from tests.basicsr_integration.stock_runs import image_options, weights_in
+from tests.helpers import tiny_options, write_options
+from tests.runs.training.runs import assert_equal
+
+LEARNED = {'type': 'LearnedPerceptualLoss', 'recipe': 'pointwise'}
+HUBER = {'type': 'HuberLoss'}
+
+
+class NeverCalls(SRModel):
+    def losses(self, current_iter):
+        return self.cri_pix(self.output, self.gt)
+
+    def optimize_parameters(self, current_iter):
+        self.optimizer_g.zero_grad()
+        self.output = self.net_g(self.lq)
+        (loss := self.losses(current_iter)).backward()
+        self.optimizer_g.step()
+        self.log_dict = self.reduce_loss_dict({'l_pix': loss})
+
+
+class NeverBuilds(NeverCalls):
+    """Builds another key than the ones that the source of its base class reads."""
+
+    def init_training_settings(self):
+        self.ema_decay, self.cri_pix = 0, build_loss(self.opt['train']['main_opt'])
+        self.setup_optimizers()
+        self.setup_schedulers()
+
+
+class ManyKeys(NeverBuilds):
+    """Requires all its keys, and calls one loss on flows, one on small frames and one not at all."""
+
+    def init_training_settings(self):
+        self.terms = {name: build_loss(self.opt['train'][f'{name}_opt']) for name in ('flow', 'small', 'spare')}
+        super().init_training_settings()
+
+    def losses(self, current_iter):
+        flow = self.terms['flow'](self.output[:, :2], self.gt[:, :2])
+        return flow + self.terms['small'](self.output[..., :4, :4], self.gt[..., :4, :4]) + super().losses(current_iter)
+
+
+class StartsLate(NeverCalls):
+    def losses(self, current_iter):
+        return super().losses(current_iter) + (self.cri_perceptual(self.output, self.gt) if current_iter > 4 else 0)
+
+
+class DeclaresStart(StartsLate):
+    first_perceptual_iter = 5
+
+
+class CallsForward(NeverCalls):
+    def losses(self, current_iter):
+        return super().losses(current_iter) + self.cri_perceptual.forward(self.output, self.gt)
+
+
+class BuildsInStep(NeverBuilds):
+    def losses(self, current_iter):
+        section = self.opt['train']['_'.join(['perceptual', 'opt'])]
+        return super().losses(current_iter) + build_loss(section)(self.output, self.gt)
+
+
+class CallsOneEntry(NeverCalls):
+    def losses(self, current_iter):
+        return super().losses(current_iter) + self.cri_perceptual.losses[0](self.output, self.gt)
+
+
+class CallsCopies(NeverCalls):
+    def init_training_settings(self):
+        super().init_training_settings()
+        self.per_scale = [deepcopy(self.cri_perceptual) for _ in range(2)]
+
+    def losses(self, current_iter):
+        return super().losses(current_iter) + sum(each(self.output, self.gt) for each in self.per_scale)
+
+
+class BuildsLazily(NeverBuilds):
+    def losses(self, current_iter):
+        if not hasattr(self, 'lazy'):
+            self.lazy = build_loss(self.opt['train']['perceptual_opt'])
+        return super().losses(current_iter) + self.lazy(self.output, self.gt)
+
+
+class Traces(SRModel):
+    def init_training_settings(self):
+        super().init_training_settings()
+        self.cri_pix = torch.jit.trace(self.cri_pix, (torch.rand(2, 3, 8, 8), torch.rand(2, 3, 8, 8)))
+
+
+class CallsList(NeverCalls):
+    def init_training_settings(self):
+        super().init_training_settings()
+        self.terms = [build_loss(each) for each in self.opt['train']['terms']]
+
+    def losses(self, current_iter):
+        return sum(each(self.output, self.gt) for each in self.terms)
+
+
+class NamesTarget(NeverCalls):
+    def losses(self, current_iter):
+        return self.cri_pix(self.output, target=self.gt)
+
+
+class PassesMask(NeverCalls):
+    def losses(self, current_iter):
+        return self.cri_pix(self.output, self.gt, weight=torch.ones_like(self.gt))
+
+
+class TakesFirstResult(NeverCalls):
+    def losses(self, current_iter):
+        return super().losses(current_iter)[0]
+
+
+class OwnForward(losses.HuberLoss):
+    def forward(self, pred, target):
+        return (pred - target).abs().mean()
+
+
+class ManyResults(torch.nn.Module):
+    def __init__(self, is_dict):
+        super().__init__()
+        self.is_dict = is_dict
+
+    def forward(self, pred, target):
+        values = [(pred - target).abs().mean()] * 3
+        return dict(enumerate(values)) if self.is_dict else values
+
+
+class WithoutOptions(NeverCalls):
+    def losses(self, current_iter):
+        return (self.output - self.gt).abs().mean()
+
+
+@pytest.fixture
+def options(tmp_path, monkeypatch):
+    def make(model, **train):
+        monkeypatch.setitem(MODEL_REGISTRY._obj_map, model.__name__, model)
+        for each in (OwnForward, ManyResults):
+            monkeypatch.setitem(LOSS_REGISTRY._obj_map, each.__name__, each)
+        opt = image_options(tmp_path) | {'model_type': model.__name__}
+        del opt['val'], opt['datasets']['val']
+        if issubclass(model, NeverBuilds):
+            opt['train']['main_opt'] = opt['train'].pop('pixel_opt')
+        opt['train'].update({'total_iter': 4, **train})
+        opt['logger']['save_checkpoint_freq'] = 4
+        return opt
+
+    return make
+
+
+def reports(log):
+    return [line for line in log if ' is not used: ' in line]
+
+
+def following(opt, warning):
+    changes = yaml.safe_load(textwrap.dedent(warning.partition('\n')[2]))
+    return opt | changes | {'train': opt['train'] | changes['train']}
+
+
+def steps_of_t(root, iteration):
+    state = torch.load(root / f'experiments/tiny/training_states/{iteration}.state', weights_only=True)
+    return [int(each['steps']) for each in state['losses'].values()]
+
+
+def combined(*entries):
+    return {'type': 'CombinedLoss', 'losses': list(entries)}
+
+
+@pytest.mark.parametrize(('model', 'fact'), [(NeverCalls, 'has not called'), (NeverBuilds, 'has not built')])
+def test_unused_loss_is_reported_early_and_at_the_end(entry_point, options, host_log, model, fact):
+    assert entry_point(options(model, perceptual_opt=LEARNED)) == 0
+    first, last = reports(host_log)
+    assert all(
+        each.startswith('train.perceptual_opt (LearnedPerceptualLoss)') and fact in each for each in (first, last)
+    )
+    steps = [index for index, line in enumerate(host_log) if re.search(r'iter: +4\b', line) and 'l_pix' in line]
+    assert host_log.index(first) < steps[0] < host_log.index(last)
+    assert not any('pointwise recipe' in line for line in host_log)
+    assert RECORDS == []
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    ('model', 'train', 'host'),
+    [
+        (NeverCalls, {'perceptual_opt': LEARNED}, 'pixel_opt'),
+        (NamesTarget, {'perceptual_opt': LEARNED}, 'pixel_opt'),
+        (NeverBuilds, {'main_opt': combined(HUBER), 'other_opt': combined(HUBER, LEARNED)}, 'main_opt'),
+        (ManyKeys, {'flow_opt': HUBER, 'small_opt': HUBER, 'main_opt': HUBER, 'spare_opt': LEARNED}, 'main_opt'),
+    ],
+)
+def test_printed_options_train_with_the_loss(entry_point, options, host_log, tmp_path, model, train, host):
+    opt = options(model, **train)
+    assert entry_point(deepcopy(opt)) == 0
+    warning, without = reports(host_log)[0], weights_in(tmp_path)
+    assert f'does call train.{host}.' in warning
+    host_log.clear()
+    assert entry_point(following(opt, warning)) == 0
+    assert reports(host_log) == []
+    assert steps_of_t(tmp_path, 4) == [4]
+    assert sum(line.startswith(f'train.{host}.losses[1]') and 'pointwise recipe' in line for line in host_log) == 1
+    with pytest.raises(AssertionError):
+        assert_equal(weights_in(tmp_path), without)
+
+
+@pytest.mark.parametrize(
+    ('model', 'train', 'name'),
+    [
+        (NeverCalls, {'pixel_opt': HUBER, 'perceptual_opt': HUBER}, 'train.perceptual_opt (HuberLoss)'),
+        (NeverBuilds, {'first_opt': HUBER | {'delta': 0.5}, 'main_opt': HUBER}, 'train.first_opt (HuberLoss)'),
+        (NeverBuilds, {'extra': [HUBER]}, 'train.extra[0] (HuberLoss)'),
+        (CallsOneEntry, {'perceptual_opt': combined(HUBER, HUBER)}, 'train.perceptual_opt.losses[1] (HuberLoss)'),
+        (WithoutOptions, {'pixel_opt': combined(HUBER)}, 'train.pixel_opt (CombinedLoss of HuberLoss)'),
+    ],
+)
+def test_only_the_unused_option_is_named(entry_point, options, host_log, model, train, name):
+    assert entry_point(options(model, total_iter=1, **train)) == 0
+    (warning,) = reports(host_log)
+    assert warning.startswith(name)
+    assert warning.count('is not used') == 1
+
+
+@pytest.mark.parametrize('model', [CallsForward, BuildsInStep])
+def test_loss_that_bypasses_hooks_counts_as_used(entry_point, options, host_log, model):
+    assert entry_point(options(model, perceptual_opt=HUBER)) == 0
+    assert reports(host_log) == []
+
+
+@pytest.mark.filterwarnings('ignore::torch.jit.TracerWarning', 'ignore:.*torch.jit.trace')
+@pytest.mark.parametrize(
+    ('model', 'train'),
+    [
+        (CallsCopies, {'perceptual_opt': HUBER}),
+        (CallsCopies, {'perceptual_opt': combined(HUBER)}),
+        (BuildsLazily, {'perceptual_opt': {'type': 'OwnForward'}}),
+        (Traces, {'pixel_opt': HUBER}),
+    ],
+)
+def test_copied_lazy_or_traced_loss_counts_as_used(entry_point, options, host_log, model, train):
+    assert entry_point(options(model, **train)) == 0
+    assert reports(host_log) == []
+
+
+def test_printed_entry_of_a_list_trains_with_the_loss(options, pipeline, host_log):
+    pipeline(options(CallsList, total_iter=1, terms=[{'type': 'MSELoss'}], perceptual_opt=HUBER))
+    (warning,) = reports(host_log)
+    entry = yaml.safe_load(re.search(r'replace train.terms\[0\] with (.*), and replace', warning)[1])
+    assert entry == combined({'type': 'MSELoss'}, HUBER)
+    host_log.clear()
+    pipeline(following(options(CallsList, total_iter=1, terms=[entry]), warning))
+    assert reports(host_log) == []
+
+
+@pytest.mark.parametrize(
+    ('model', 'train'),
+    [
+        (TakesFirstResult, {'pixel_opt': {'type': 'ManyResults', 'is_dict': True}, 'perceptual_opt': HUBER}),
+        (TakesFirstResult, {'pixel_opt': {'type': 'ManyResults', 'is_dict': False}, 'perceptual_opt': HUBER}),
+        (PassesMask, {'perceptual_opt': combined({'type': 'AmplitudeLoss'})}),
+    ],
+)
+def test_options_that_would_fail_are_not_printed(options, pipeline, host_log, model, train):
+    pipeline(options(model, total_iter=1, **train))
+    (warning,) = reports(host_log)
+    assert 'replace' not in warning
+
+
+@pytest.mark.parametrize(('model', 'count'), [(StartsLate, 1), (DeclaresStart, 0)])
+def test_late_loss_runs_and_is_not_reported_at_the_end(entry_point, options, host_log, tmp_path, model, count):
+    assert entry_point(options(model, total_iter=6, perceptual_opt=LEARNED)) == 0
+    assert len(reports(host_log)) == sum('in use from iteration 5' in line for line in host_log) == count
+    assert sum('pointwise recipe' in line for line in host_log) == 1
+    assert steps_of_t(tmp_path, 6) == [2]
+
+
+def test_resumed_run_repeats_the_warning_without_the_recipe(entry_point, options, host_log):
+    assert entry_point(options(NeverCalls, total_iter=1, perceptual_opt=LEARNED)) == 0
+    host_log.clear()
+    assert entry_point(options(NeverCalls, total_iter=5, perceptual_opt=LEARNED), '--auto_resume') == 0
+    assert len(reports(host_log)) == 2
+    assert not any('pointwise recipe' in line for line in host_log)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize('total_iter', [4, 5])
+def test_phase_of_t_causes_no_warning(entry_point, clip_root, host_log, total_iter):
+    opt = tiny_options(clip_root, total_iter=total_iter)
+    opt['train'].update(init_t_iters=4, pixel_opt=HUBER, perceptual_opt=LEARNED)
+    opt['datasets']['train']['gt_size'] = 48
+    assert entry_point(opt) == 0
+    assert not any('is not used' in line or 'had no effect' in line for line in host_log)
+    assert sum('pointwise recipe' in line for line in host_log) == total_iter - 4
+
+
+def test_short_run_reports_a_host_model_that_ignores_t(entry_point, options, host_log):
+    opt = options(NeverCalls, total_iter=2, optim_t={'type': 'Adam', 'lr': 1e-4})
+    opt.update(model_type='DiscriminativeSpaceModel', host_model='NeverCalls', network_t={'type': 'LossNetT'})
+    assert entry_point(opt) == 0
+    assert sum('NeverCalls has not called its perceptual loss' in line for line in host_log) == 1
+
+
+def test_discriminator_warm_up_causes_no_warning(entry_point, options, host_log):
+    opt = options(SRModel, total_iter=6, net_d_init_iters=5, pixel_opt=HUBER, optim_d={'type': 'Adam', 'lr': 1e-4})
+    opt.update(model_type='SRGANModel', network_d={'type': 'UNetDiscriminatorSN', 'num_in_ch': 3, 'num_feat': 4})
+    opt['train']['gan_opt'] = {'type': 'GANLoss', 'gan_type': 'vanilla'}
+    assert entry_point(opt) == 0
+    assert reports(host_log) == []
+
+
+@pytest.mark.parametrize(('model', 'count'), [(NeverCalls, 1), (NeverBuilds, 1), (StartsLate, 0)])
+def test_options_check_reports_unused_losses(options, tmp_path, capsys, model, count):
+    file = write_options(options(model, total_iter=9, perceptual_opt=LEARNED), tmp_path / 'a.yml')
+    main(['options', 'check', str(file)])
+    assert ''.join(capsys.readouterr()).count('train.perceptual_opt (LearnedPerceptualLoss) is not used') == count
+
+
+LOOP = """
+import dlvr_plugin
+from basicsr.models import build_model
+from basicsr.utils.options import parse_options
+from basicsr.models.sr_model import SRModel
+import torch
+
+def main():
+    opt, _ = parse_options('.')
+    model = build_model(opt)
+    for current_iter in range(1, 6):
+        model.update_learning_rate(current_iter)
+        {step}
+        print('finished', current_iter, file=__import__('sys').stderr)
+
+def step(self, scaler, current_iter):
+    self.cri_pix(self.net_g(torch.rand(1, 3, 8, 8)), torch.rand(1, 3, 32, 32)).backward()
+
+SRModel.optimize_parameters = step
+main()
+"""
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize('step', ['model.optimize_parameters(None, current_iter)', 'step(model, None, current_iter)'])
+def test_modified_loop_reports_unused_losses(options, tmp_path, python, step):
+    (tmp_path / 'loop.py').write_text(LOOP.format(step=step))
+    file = write_options(options(SRModel, total_iter=5, perceptual_opt=LEARNED), tmp_path / 'a.yml')
+    early, _, late = python('loop.py', '-opt', file, warm=False).partition('finished 4')
+    assert early.count('does call train.pixel_opt') == late.count('does call train.pixel_opt') == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize('module', ['basicsr.train', 'dlvr_plugin.train'])
+def test_two_ranks_report_an_unused_loss_once(options, tmp_path, python, module):
+    opt = options(NeverCalls, pixel_opt=combined(HUBER, LEARNED), perceptual_opt=LEARNED)
+    opt.update(imports=['own_model.py'], dist_params={'backend': 'gloo'})
+    opt['datasets']['train']['batch_size_per_gpu'] = 1
+    imports = 'from basicsr.models.sr_model import SRModel\nfrom basicsr.utils.registry import MODEL_REGISTRY\n'
+    (tmp_path / 'own_model.py').write_text(f'{imports}@MODEL_REGISTRY.register()\n{inspect.getsource(NeverCalls)}')
+    with socket.create_server(('127.0.0.1', 0)) as server:
+        port = server.getsockname()[1]
+    launcher = ('-m', 'torch.distributed.run', '--nproc_per_node=2', '--master_addr=127.0.0.1', f'--master_port={port}')
+    script = ('-m', module, '-opt', write_options(opt, tmp_path / 'a.yml'), '--launcher', 'pytorch')
+    output = python(*launcher, *script, warm=False, DLVR_ROOT=str(tmp_path))
+    assert output.count('train.perceptual_opt (LearnedPerceptualLoss) is not used') == 2
+    assert output.count('pointwise recipe') == output.count('train.pixel_opt.losses[1] uses') == 1
+    assert sorted(steps_of_t(tmp_path, 4)) == [0, 4]
+
+
+def test_option_of_another_model_is_only_a_warning_for_a_custom_model(options, pipeline, host_log):
+    pipeline(options(NeverCalls, total_iter=1, pixel_opt=HUBER, discriminative_opt={'radius': 1}))
+    assert any('does not apply discriminative_opt' in line for line in host_log)
+
+
+@pytest.mark.parametrize('name', [each for each in losses.__all__ if each.endswith('Loss')])
+def test_every_registered_loss_notes_its_calls(name):
+    if name not in ('PlainLoss', 'SequenceLoss'):
+        assert 'note_call' in getattr(losses, name).forward.__code__.co_names
+
+
+@pytest.mark.slow
+def test_watched_loss_compiles_without_a_graph_break(entry_point, options, host_log):
+    class Compiles(NeverCalls):
+        def init_training_settings(self):
+            super().init_training_settings()
+            self.cri_pix = torch.compile(self.cri_pix, backend='eager', fullgraph=True)
+
+    assert entry_point(options(Compiles, pixel_opt=HUBER)) == 0
+    assert reports(host_log) == []
