@@ -66,6 +66,7 @@ setup(
     ],
     packages=find_packages(include=['dlvr_plugin', 'dlvr_plugin.*']),
     package_data={
+        'dlvr_plugin.cli': ['metrics.txt'],
         'dlvr_plugin.losses': ['*.safetensors'],
         'dlvr_plugin.method.recipes': ['*.pth'],
         'dlvr_plugin.tools.scaffold': ['templates/*'],

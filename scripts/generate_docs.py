@@ -255,7 +255,15 @@ def format_option_index() -> str:
     return format_index()
 
 
+def format_metric_list() -> str:
+    """Return the table of metrics in the help of ``dlvr evaluate``."""
+    metrics = importlib.import_module('dlvr_plugin.metrics').METRICS
+    width = max(map(len, metrics)) + 2
+    return ''.join(f'  {name:{width}}{x.direction + " is better":19}{x.summary}\n' for name, x in metrics.items())
+
+
 GENERATED = {
+    'dlvr_plugin/cli/metrics.txt': format_metric_list,
     'README.md': lambda: format_results('README.md'),
     'docs/results.md': format_results,
     'docs/results_appendix.md': lambda: format_results('docs/results_appendix.md'),

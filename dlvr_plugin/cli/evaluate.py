@@ -121,15 +121,8 @@ def add_parser(commands: Any) -> None:
 
 
 def _with_metrics(format_help: Callable[[], str]) -> str:
-    """Append a table of available metrics to the help text. Metrics are imported lazily to keep startup fast."""
-    from dlvr_plugin.basicsr_integration.registration import register
-
-    register()
-    from dlvr_plugin.metrics import METRICS
-
-    width = max(map(len, METRICS)) + 2
-    rows = (f'  {name:{width}}{spec.direction + " is better":19}{spec.summary}\n' for name, spec in METRICS.items())
-    return f'{format_help()}\nmetrics:\n{"".join(rows)}'
+    """Append the table of metrics that ``scripts/generate_docs.py`` writes. The metrics themselves import PyTorch."""
+    return f'{format_help()}\nmetrics:\n{Path(__file__).with_name("metrics.txt").read_text("utf-8")}'
 
 
 def _add_protocol(group: Any) -> None:

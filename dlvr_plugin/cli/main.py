@@ -111,7 +111,7 @@ def _add_commands(commands: Any, names: str, group: str = '') -> None:
 
 
 def _run(args: argparse.Namespace) -> int:
-    if not getattr(args, 'needs_basicsr', True):
+    if hasattr(args, 'needs_basicsr') and not args.needs_basicsr(args):
         return int(importlib.import_module(args.module).run(args))
     from dlvr_plugin.basicsr_integration.registration import register
 

@@ -38,6 +38,7 @@ def add_parser(commands: Any) -> None:
         help="download these models now. BasicSR's official files are also copied to experiments/pretrained_models, "
         'where the option files expect them',
     )
+    parser.set_defaults(needs_basicsr=lambda args: args.download is not None)
 
 
 def run(args: argparse.Namespace) -> int:

@@ -17,7 +17,7 @@ def add_parser(commands: Any) -> None:
         description='Install an import hook in this Python environment that loads the plugin whenever a program '
         'imports BasicSR. Other programs are not affected. Set DLVR_REGISTER=0 to disable it for one command.',
     )
-    parser.set_defaults(needs_basicsr=False)  # removing the hook must work even if BasicSR is broken
+    parser.set_defaults(needs_basicsr=lambda args: False)  # removing the hook must work even if BasicSR is broken
     action = parser.add_mutually_exclusive_group()
     action.add_argument('--remove', action='store_true', help='uninstall the import hook')
     action.add_argument(

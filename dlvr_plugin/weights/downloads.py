@@ -12,8 +12,6 @@ from tempfile import TemporaryDirectory
 from urllib.parse import urlparse
 from urllib.request import Request, urlopen
 
-import torch
-
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import CheckpointError, DataError
 from dlvr_plugin.core.filesystem.regular_files import hash_open, open_regular
@@ -25,7 +23,11 @@ _DOWNLOAD_TIMEOUT = 30.0  # seconds without data before a download fails
 
 def cache_folder() -> Path:
     """Return the folder in which torch.hub caches downloaded weights."""
-    return Path(torch.hub.get_dir()) / 'checkpoints'
+    if (hub := sys.modules.get('torch.hub')) is not None:
+        return Path(hub.get_dir()) / 'checkpoints'
+    # The location that PyTorch documents. Importing it would delay the list of models by seconds.
+    home = os.getenv('TORCH_HOME', os.path.join(os.getenv('XDG_CACHE_HOME', '~/.cache'), 'torch'))
+    return Path(home, 'hub', 'checkpoints').expanduser()
 
 
 def cached_path(url: str) -> Path:
@@ -60,6 +62,8 @@ def verify_cached(url: str, sha256: str, path: Path | None = None) -> None:
 
 def download_file(url: str, path: Path, digest: str | None = None) -> None:
     """Download a file with a timeout and retries, if its SHA-256 starts with ``digest``. Raises torch.hub's errors."""
+    import torch
+
     with _socket_timeout(_DOWNLOAD_TIMEOUT):
         with_retries(lambda: torch.hub.download_url_to_file(url, str(path), digest, progress=sys.stderr.isatty()))
 

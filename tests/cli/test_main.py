@@ -48,6 +48,8 @@ def command(request, tmp_path):
         (['--version'], 0, [f'dlvr_plugin {__version__}']),
         (['data', '--help'], 0, ['prepare', 'check', 'show']),
         (['models', '--help'], 0, ['--download NAME']),
+        (['models'], 0, ['footage_sharp', 'Download folder']),
+        (['evaluate', '--help'], 0, ['metrics:', 'psnr_y']),
         (['data'], 2, ['usage: dlvr data']),
         (['evalute'], 2, ["invalid choice: 'evalute'", 'Did you mean evaluate?']),
         (['data', 'chek'], 2, ["invalid choice: 'chek'", 'Did you mean check?']),
