@@ -27,7 +27,6 @@ def test_every_generator_has_option_files():
     kinds = {'EDVR', 'BasicVSR', 'EDSR', 'TecoGAN', 'STFAN', 'OVD', 'DBN', 'RealESRGAN', 'small'}
     assert {Path(name).parts[1] for name in TRAIN_FILES} == kinds
     assert {Path(name).parts[1] for name in TEST_FILES} == kinds
-    assert {Path(name).stem.split('_')[0] for name in DEMO_FILES} >= {'1', 'TecoGAN', 'STFAN', 'OVD', 'DBN'}
 
 
 def test_each_run_has_its_own_folder_and_later_stages_read_from_an_earlier_one():

@@ -58,6 +58,6 @@ def upgrade_plan(content: dict[str, Any]) -> None:
     """
     if content['format'] != 1:
         return
-    if content.pop('has_old_times', True) or content.pop('has_old_output', True) or 'runtime' not in content:
+    if content.pop('has_old_times', True) or content.pop('has_old_output', True) or 'has_old_tiles' not in content:
         raise ValueError('a version before 0.11 has started this job, so it must start again')
     content |= {'format': 2, 'has_full_tiles': content.pop('has_old_tiles')}

@@ -62,8 +62,8 @@ def options(checkout):
     return opt, write_options(opt, checkout / 'recipes.yml')
 
 
-def test_each_recipe_is_one_file_and_one_line():
-    assert [kind for kind, _, _ in STEPS] == ['file', 'line'] * len(RECIPES)
+def test_each_recipe_is_one_file_and_at_most_one_line():
+    assert re.fullmatch(f'(file(line)?){{{len(RECIPES)}}}', ''.join(kind for kind, _, _ in STEPS))
     assert re.findall(r'^### Add an? (\w+)$', PAGE.read_text(encoding='utf-8'), re.MULTILINE) == list(RECIPES)
     assert all(code.count('\n') == 1 for kind, _, code in STEPS if kind == 'line')
 

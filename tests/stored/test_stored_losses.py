@@ -15,6 +15,11 @@ RELEASES = sorted(each.name.removesuffix('.pickle.xz') for each in FOLDER.iterdi
 pytestmark = [pytest.mark.parametrize('release', RELEASES), pytest.mark.filterwarnings('error::FutureWarning')]
 
 
+@pytest.fixture(autouse=True)
+def _unforced(monkeypatch):
+    monkeypatch.delenv('TORCH_FORCE_WEIGHTS_ONLY_LOAD', raising=False)  # the commands of earlier tests set it
+
+
 def entries(release):
     with lzma.open(FOLDER / f'{release}.pickle.xz') as file:
         return pickle.load(file)

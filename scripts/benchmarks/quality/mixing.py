@@ -55,9 +55,12 @@ class Mixing(WholeClips):
         rows: list[Row] = []
         for name in self.sets:
             gt, folders = self.restore(name, models)
-            scores = self.evaluate(gt, folders, ['lpips', 'psnr', 'tof', 'grid'])
-            is_long = ClipReader(gt).num_frames(ClipReader(gt).names[0]) > 5
-            dists = self.evaluate(*(thinned(gt), [*map(thinned, folders)]) if is_long else (gt, folders), ['dists'])
+            if name == VALIDATION and self.task.scale == 1:  # only the center of five blurred frames has a ground truth
+                gt, *folders = (thinned(each, first=2) for each in (gt, *folders))
+                scores = dists = self.evaluate(gt, folders, ['lpips', 'psnr', 'grid', 'dists'])
+            else:
+                scores = self.evaluate(gt, folders, ['lpips', 'psnr', 'tof', 'grid'])
+                dists = self.evaluate(thinned(gt), [*map(thinned, folders)], ['dists'])
             for model, folder, by_clip, thin in zip(models, folders, scores, dists, strict=True):
                 for clip, found in by_clip.items():
                     frames, truth = (list(ClipReader(each).read_frames(clip)) for each in (folder, gt))

@@ -34,5 +34,6 @@ runs:
     train:
       pixel_opt: *l1
       perceptual_opt: {type: CombinedLoss, losses: [{type: LPIPSLoss, net: alex, loss_weight: 0.3, random_shift: 16}]}
+  faster: {train: {optim_g: {type: Adam, lr: 4.0e-5, betas: [0.9, 0.99]}}}
   train_deblurring_t: {file: train_OVD_S_loss_network.yml}
   deblurring_t: {t: train_deblurring_t}

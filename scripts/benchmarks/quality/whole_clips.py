@@ -35,13 +35,13 @@ TASK = replace(TASKS['video'], name='whole_clips', sets=SETS)
 _DISTS_STEP = 10  # frames; on a CPU, DISTS of all frames would take longer than everything else
 
 
-def thinned(folder: Path) -> Path:
-    """Return a folder with every tenth frame of each clip, starting with the sixth."""
+def thinned(folder: Path, first: int = _DISTS_STEP // 2) -> Path:
+    """Return a folder with every tenth frame of each clip, by default starting with the sixth."""
     if not (target := folder.with_name(f'{folder.name}_thinned')).exists():
         reader = ClipReader(folder)
         with atomic_folder(target) as partial:
             for clip in reader.names:
-                write_clip(partial / clip, list(reader.read_frames(clip))[_DISTS_STEP // 2 :: _DISTS_STEP])
+                write_clip(partial / clip, list(reader.read_frames(clip))[first::_DISTS_STEP])
     return target
 
 

@@ -74,7 +74,7 @@ def test_basicvsrpp_gets_random_alignment_layers_only_for_training(tmp_path, is_
 
 def test_basicvsrpp_loads_in_a_program_without_patches(tmp_path):
     torch.save(build_network(PLUS_PLUS).state_dict(), tmp_path / 'net.pth')
-    code = 'import sys; from dlvr_plugin.runs.inference.loading import *\n'
+    code = 'import sys; from dlvr_plugin.tools.engine.model_files import load_generator\n'
     code += 'print(len(load_generator(sys.argv[1]).net.deform_align))'
     done = run_python(['-c', code, str(tmp_path / 'net.pth')])
     assert done.stdout.strip() == '4', done.stderr
