@@ -58,7 +58,7 @@ train:
   ema_decay: 0.95
   optim_g:
     type: Adam
-    lr: !!float 1e-3
+    lr: !!float 3e-4
     betas: [0.9, 0.99]
   optim_t:
     type: Adam
@@ -78,13 +78,8 @@ train:
   warmup_iter: 10
   pixel_opt:
     type: HuberLoss
-    loss_weight: 3.0  # reduces false outlines; the paper uses 1
-    delta: 0.01
-  perceptual_opt:  # not in the paper; it removes the grid
-    type: AntialiasingLoss
-    loss_weight: 0.03
   discriminative_opt:
-    random_shift: 16
+    random_shift: 16  # not in the paper; it prevents a grid
 
 val:
   val_freq: 200

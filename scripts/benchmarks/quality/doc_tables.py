@@ -45,6 +45,7 @@ _MIXING = {
     'defaults': 'Defaults: bundled T, frozen',
     'l1': 'L1, and weight 100',
     'long': '2,400 iterations',
+    'faster': 'Four times the learning rate',
     'learning': 'Bundled T, learning',
     'unscaled_t': 'Bundled T without the scaling',
     'untrained_t': 'Control: untrained T',

@@ -10,11 +10,12 @@ generators:  # the option file in options/published, its starting weights, and t
     file: train_EDVR_S_mixed_losses.yml
     start: edvr-s-pixel
     validation: [defaults]
-    test: [defaults]
+    test: [defaults, learning, untrained_t, old_t, lpips]
+    seeds: {defaults: [0, 1, 2]}
   ovd:
     file: train_OVD_S_mixed_losses.yml
     start: ovd-s-pixel
-    validation: [defaults, deblurring_t]
+    validation: [defaults, faster, deblurring_t]
     test: [defaults, deblurring_t]
 
 # train replaces keys of the file's train section. t is the run or the flag that provides T.
