@@ -9,6 +9,7 @@ from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.filesystem.outputs import check_output
+from dlvr_plugin.tools.conversion.exported import is_exported_weights
 from dlvr_plugin.tools.engine.model_files import load_model
 from dlvr_plugin.tools.engine.onnx_export import (
     OnnxStep,
@@ -64,6 +65,8 @@ def run(args: argparse.Namespace) -> None:
 
 def _is_export(path: Path) -> bool:
     """Return True if the file is an ONNX model created by ``dlvr export``, based on its metadata."""
+    if is_exported_weights(path):  # --safetensors accepts any name
+        return True
     onnx, _ = import_onnx()
     from google.protobuf.message import DecodeError
 

@@ -6,5 +6,6 @@ from pathlib import Path
 
 def upgrade_weights_path(path: str | Path) -> str:
     """Return the model name for the path that a bundled model had up to 0.11. Other values are not changed."""
-    is_former = Path(path).parts[-4:-1] == ('dlvr_plugin', 'inference', 'bundled') and not os.path.lexists(path)
-    return Path(path).stem if is_former else str(path)
+    file = Path(str(path))
+    is_former = file.parts[-4:-1] == ('dlvr_plugin', 'inference', 'bundled') and not os.path.lexists(file)
+    return file.stem if is_former else str(path)

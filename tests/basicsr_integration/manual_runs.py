@@ -18,7 +18,7 @@ from tests.warm_python import run_shell
 
 TEXT = ''.join((REPOSITORY / page).read_text('utf-8') for page in ('README.md', 'options/README.md'))
 RECIPES = re.findall(r'`(options/\S+\.yml)` \| `(options/\S+\.yml)`', TEXT)
-RECIPES += [(f'options/demo/2_finetune_{name}.yml', f'options/demo/3_test_{name}.yml') for name in ('loss', 'paper')]
+RECIPES += [('options/demo/2_finetune_loss.yml', 'options/demo/3_test_loss.yml')]
 DVD_TEST = ['720p_240fps_2', *(f'IMG_{number:04d}' for number in (3, 21, 30, 31, 32, 33, 37, 39, 49))]
 SMALL = {'num_feat': 8, 'deformable_groups': 1, 'num_block': 1, 'num_extract_block': 1, 'num_reconstruct_block': 1}
 SMALL |= {'mid_channels': 8, 'num_blocks': 1}

@@ -67,7 +67,7 @@ def test_option_file_names_the_missing_package(partial, clip_root, tmp_path, wor
 
 @pytest.mark.slow
 def test_command_names_the_missing_package_without_basicsr_dependencies(partial):
-    output = partial('dlvr_plugin.cli', 'models', more='yaml', code=1)
+    output = partial('dlvr_plugin.cli', 'options', 'table', more='yaml', code=1)
     assert 'pip install "pyyaml' in output
     assert 'Traceback' not in output
 

@@ -93,7 +93,7 @@ def test_basicsr_scripts_import_nothing_from_tools_or_cli(clip_root, tmp_path, p
     for script, options in (('basicsr.train', opt), ('basicsr.test', test)):
         output = python('-c', code, script, '-opt', write_options(options, tmp_path / 'run.yml'))
         packages = set(re.findall(r'dlvr_plugin\.(\w+)', re.search('^loaded .*', output, re.MULTILINE)[0]))
-        assert {'run_checks', 'evaluation'} <= packages
+        assert 'runs' in packages
         assert packages.isdisjoint({'tools', 'cli', 'pipelines'})
 
 

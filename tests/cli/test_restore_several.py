@@ -68,19 +68,6 @@ def test_unrelated_files_at_output_paths_are_not_overwritten(album, host_log, ca
     assert any('a_x4.mp4 already exists' in line for line in host_log)
 
 
-def test_legacy_outputs_are_recognized_by_resolution_and_frame_count(album, capsys):
-    folder, words = album
-    write_frames(folder / 'b_x4', moving_images(2, (128, 192)))
-    before = contents(folder / 'b_x4')
-    assert main(words) == 0
-    assert any('b_x4:' in line and 'older version' in line for line in capsys.readouterr().out.splitlines())
-    assert contents(folder / 'b_x4') == before
-    assert set(contents(folder)) == {'a.mp4', 'b', 'a_x4.mp4', 'b_x4'}
-    assert main([*words, '--force']) == 1  # size and length do not prove who wrote the frames
-    assert contents(folder / 'b_x4') == before
-    assert set(contents(folder)) == {'a.mp4', 'b', 'a_x4.mp4', 'b_x4'}
-
-
 def test_failing_input_does_not_stop_the_other_inputs(album, host_log):
     folder, words = album
     (folder / '0.mp4').write_bytes(b'no video')

@@ -60,7 +60,7 @@ class Plan(Scan):
     segments: list[Segment]  # the units in which frames are restored and saved
     tile: int  # tile size in input pixels, 0 for no tiling
     tile_overlap: int
-    has_full_tiles: bool  # see ``EngineOptions``; saved hidden states depend on the layout
+    has_full_tiles: bool = False  # see ``EngineOptions``; saved hidden states depend on the layout
     colors: str | None = None  # see ``VideoSegments.colors``; None without a video
     runtime: Runtime = 'auto'  # the backend that started the job, because backends round differently
 

@@ -18,6 +18,7 @@ from dlvr_plugin.tools.engine.bundled_models import find_model
 from dlvr_plugin.weights.model_zoo import BASICVSR, install_model
 
 OTHER_SOURCES = MANIFEST.with_name('sources.yml')
+SHIPPABLE = ('aerial_', 'budgie_', 'clic_', 'gb82_')  # the sources whose licenses allow shipping trained weights
 
 
 def fetch_images(task: Task, host: str) -> None:

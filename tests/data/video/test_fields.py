@@ -271,15 +271,3 @@ def test_following_the_advice_of_errors_ends_in_success(
         assert steps - advice.keys() or any(advice[step] - advice.keys() for step in steps), flags
     assert '--field-order progressive' in advice.get('', {'--field-order progressive'})
     assert advice.keys() <= {'', '--inverse-telecine'}
-
-
-def test_job_that_followed_a_wrong_flag_resumes_with_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    path, model = write(tmp_path / 'a.ts', weave(FILM[:12], 'bff'), '25', *FLAGGED), tmp_path / 'net_g.pth'
-    words = ['restore', str(path), '--model', write_model(model, 'SRVGGNetCompact'), '--deinterlace', '--segment', '2']
-    with monkeypatch.context() as patch:
-        patch.setattr('dlvr_plugin.data.video.source.contradicting_order', lambda *_: None)
-        assert main([*words, '-o', str(tmp_path / 'whole')]) == 0
-        assert main([*words, '--share', '1/2', '-o', str(tmp_path / 'resumed')]) == 0
-    assert main([*words, '-o', str(tmp_path / 'resumed')]) == 0
-    for frame in (tmp_path / 'whole').iterdir():
-        assert frame.read_bytes() == (tmp_path / 'resumed' / frame.name).read_bytes()

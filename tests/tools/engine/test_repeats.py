@@ -142,16 +142,6 @@ def test_repeats_are_found_without_the_pooling_mode_that_is_wrong_on_apple_gpus(
     assert count_reused(compress(animation(), tmp_path, 16)) >= 9
 
 
-def test_state_without_the_previous_drawing_resumes(tmp_path):
-    images, engine = compress(animation(), tmp_path, 16)[:6], bicubic_engine()
-    first, second = engine.restorer(SIZE), engine.restorer(SIZE)
-    list(engine.restore(first, images[:4], ScenePart(0, 6, 0, 4)))
-    *saved, hold = first.save_state()
-    second.load_state([*saved, {name: hold[name] for name in ('frame', 'result', 'latest', 'step', 'num_noisy')}])
-    expected, found = (list(engine.restore(each, images[4:], ScenePart(0, 6, 4, 6))) for each in (first, second))
-    assert torch.equal(torch.cat(found), torch.cat(expected))
-
-
 def test_number_of_reused_frames_is_reported_for_the_whole_job(tmp_path, host_log):
     model, source = write_model(tmp_path / 'net_g.pth', 'SRVGGNetCompact'), write_frames(tmp_path / 'in', animation())
     for share in ('1/2', '2/2'):

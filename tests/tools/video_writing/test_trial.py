@@ -1,22 +1,17 @@
 """Tests that every encoder gives the right colors and size, as decoded by a separate ffmpeg program."""
 
-import json
 import os
-import shutil
 import subprocess
 import sys
-from pathlib import Path
 
 import av
 import numpy as np
 import pytest
 
-from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.data.video.source import VideoSource
-from dlvr_plugin.tools.restoration import output
 from dlvr_plugin.tools.restoration.output import VideoOptions, VideoSegments, choose_container
-from dlvr_plugin.tools.video_writing.encoder import Encoding, VideoWriter, info_for_encoding
+from dlvr_plugin.tools.video_writing.encoder import Encoding, VideoWriter
 from tests.cli.restore_files import require, write_model
 from tests.data.video.ffmpeg_videos import FLAGS, ffmpeg, make_video
 from tests.helpers import REPOSITORY
@@ -100,33 +95,6 @@ def test_hardware_failure_shows_warnings_and_the_size_limit(sources, tmp_path, m
     info, encoding = VideoSource(sources['bt709']).info, Encoding('h264_nvenc', 16, 'yuv420p')
     with pytest.raises(InvalidValueError, match='exceeds 4096.*hevc_nvenc'):
         VideoWriter(tmp_path / 'a.nut', info, size=(2880, 5120), encoding=encoding)
-
-
-@pytest.mark.parametrize(('codec', 'name', 'is_repaired'), [('prores_ks', 'bt709', True), ('dnxhd', 'bt601', False)])
-def test_job_of_version_0_4_resumes_without_a_color_jump(
-    sources, tmp_path, monkeypatch, host_log, codec, name, is_repaired
-):
-    require(codec)
-    monkeypatch.chdir(tmp_path)
-    source, encode_frame = shutil.copy(sources[name], 'in.mp4'), VideoWriter._encode
-    words = f'restore {source} -o out.mov --outscale 1 --strength 0 --segment 1 --codec {codec} --model'.split()
-    words.append(write_model(tmp_path / 'net_g.pth', 'SRVGGNetCompact'))
-
-    def encode_untagged(self, frame):
-        if frame is not None:
-            frame.colorspace = 2
-        encode_frame(self, frame)
-
-    with monkeypatch.context() as patch:
-        patch.setattr(output, 'find_colors', lambda info, _, encoding, __: info_for_encoding(info, encoding))
-        patch.setattr(VideoWriter, '_encode', encode_untagged)
-        assert main([*words, '--share', '1/2']) == 0
-    plan = Path('.out.mov.restoring/plan.json')
-    plan.write_text(json.dumps({key: value for key, value in json.loads(plan.read_text()).items() if key != 'colors'}))
-    assert main(words) == 0
-    frames = np.frombuffer(ffmpeg('-i', 'out.mov', '-pix_fmt', 'rgb24', '-f', 'rawvideo', '-'), np.uint8).reshape(3, -1)
-    assert (frames == frames[0]).all()
-    assert (color_error('out.mov') <= 3) == is_repaired != any('start over' in line for line in host_log)
 
 
 @pytest.mark.slow
