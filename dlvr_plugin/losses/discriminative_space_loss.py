@@ -36,7 +36,8 @@ class DiscriminativeSpaceLoss(MatchingLoss):
     real and fake sequences. That T is excluded from ``parameters()``, so the caller's optimizer, EMA and DDP wrapper
     ignore it. It runs in at least float32, on the device of the input. ``state_dict()`` contains T and its optimizer.
     The attribute ``lr`` can be changed during a run. In both cases, the attribute ``net_t`` is T, which can be changed
-    or replaced.
+    or replaced. Without ``train_t``, an assigned T is frozen in place, so copy a T that another loss trains.
+    With it, an assigned T gets a new optimizer, and ``net_t.requires_grad_(False)`` turns the loss into a frozen one.
 
     Args:
         loss_weight: Weight of the loss.
@@ -156,11 +157,13 @@ class DiscriminativeSpaceLoss(MatchingLoss):
         return total_loss(*self._terms(gen_features, gt_features))
 
     def _learn(self, output: Tensor, gt: Tensor) -> Tensor:
-        if self.training and torch.is_grad_enabled():
+        is_trainable = any(each.requires_grad for each in self.net_t.parameters())
+        if is_trainable and self.training and torch.is_grad_enabled():
             shift, flip = self._shift_for(gt, spare=1)
             return self.learning(output, gt, match=self._loss_of_pass, shift=shift, flip=flip)
         if (
-            torch.is_grad_enabled()
+            is_trainable
+            and torch.is_grad_enabled()
             and output.requires_grad
             and self.learning.learner.is_untrained
             and not self.said_eval

@@ -36,6 +36,7 @@ class MatchingLoss(nn.Module):
         has_bundled_t: Whether that checkpoint is the bundled one.
     """
 
+    loss_weight = 1.0
     frozen_digest: str | None = None
     has_bundled_t = False
 
@@ -54,7 +55,8 @@ class MatchingLoss(nn.Module):
         super().__setstate__(upgrade_matching_loss(state))
 
     def __setattr__(self, name: str, value: Any) -> None:
-        if name == 'net_t':  # a T that the caller assigns is frozen too, and belongs to no checkpoint
+        # A T that the caller assigns is frozen too, and belongs to no checkpoint.
+        if name == 'net_t' and value is not self._modules.get(name):
             value.requires_grad_(False).eval()
             self.frozen_digest, self.has_bundled_t = None, False
         super().__setattr__(name, value)

@@ -33,21 +33,21 @@ def upgrade_sweep(content: dict[str, Any]) -> None:
     for case in (*content['before'], *content['cases']):
         case.setdefault('label', None)
     if 'color_init_scale' not in content:  # up to 0.11
-        content['color_init_scale'] = 1.0
+        content |= {'color_init_scale': 1.0, 'pins_recipes': True}
         for run in content['runs'].values():
             if (network := (run['options'] or {}).get('network_t') or {}).get('type') == 'LossNetT':
                 network.setdefault('color_init_scale', 1.0)
-            _pin_recipes(run['options'])
+            pin_recipes(run['options'])
 
 
-def _pin_recipes(section: Any) -> None:
+def pin_recipes(section: Any) -> None:
     """Name the recipes that ``layers`` has selected in the options of a run."""
     if isinstance(section, dict):
         if section.get('type') == 'LearnedPerceptualLoss' and section.get('layers') and not section.get('recipe'):
             section['recipe'] = 'pointwise' if section.get('backbone', 'bundled') == 'bundled' else 'backbone'
         section = list(section.values())
     for each in section if isinstance(section, list) else ():
-        _pin_recipes(each)
+        pin_recipes(each)
 
 
 def upgrade_plan(content: dict[str, Any]) -> None:

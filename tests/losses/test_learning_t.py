@@ -247,8 +247,14 @@ def test_freezing_layers_keeps_the_optimizer_state_of_the_others():
     frozen = sum(each.numel() for each in block.parameters())
     assert_identical(criterion.state_dict()['learning.exp_avg'], before['learning.exp_avg'][frozen:])
     assert gradient_of(criterion, *batch(1)).any()
+
+
+def test_freezing_all_of_t_gives_a_frozen_loss_with_a_random_shift():
+    criterion = tiny(init_t_iters=2)
+    gradient_of(criterion, *batch(0))
     before = copy.deepcopy(criterion.state_dict())
     criterion.net_t.requires_grad_(False)
-    assert gradient_of(criterion, *batch(2)).any()
-    for name in ('learning.exp_avg', 'learning.steps', 'learning.net_t.classifier.1.weight'):
-        assert_identical(criterion.state_dict()[name], before[name])
+    values = {criterion(*batch(1)).item() for _ in range(4)}
+    assert len(values) > 1
+    assert min(values) > 0
+    assert_identical(criterion.state_dict(), before)

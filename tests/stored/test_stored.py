@@ -21,6 +21,7 @@ from dlvr_plugin.tools.sweep.cases import make_plan
 from dlvr_plugin.tools.sweep.measure_run import measure_run
 from dlvr_plugin.tools.sweep.recorded_runs import join_recorded
 from dlvr_plugin.tools.sweep.sweep_file import read_sweep_file
+from dlvr_plugin.tools.sweep.sweep_folder import write_sweep
 from dlvr_plugin.weights.model_zoo import is_model_name, resolve_weights
 from tests.stored.make import PLACE, answer_all
 
@@ -152,3 +153,12 @@ def test_former_path_of_a_bundled_model_still_names_it():
     former = '/site-packages/dlvr_plugin/inference/bundled/footage.safetensors'
     assert resolve_weights(former) == resolve_weights('footage')
     assert is_model_name(former)
+
+
+@pytest.mark.parametrize('release', ['0.11.0'], indirect=True)
+def test_sweep_keeps_the_recipe_that_layers_has_selected(release):
+    overrides = 'Ours: {}, New: {options: {train.perceptual_opt: {type: LearnedPerceptualLoss, layers: [1, 2]}}}'
+    Path('sweep.yml').write_text(Path('sweep.yml').read_text().replace('Ours: {}', overrides))
+    for _ in range(2):  # the first pass records the sweep in the current format
+        write_sweep(sweep := join_recorded(make_plan(read_sweep_file(Path('sweep.yml'), []), Path.cwd()).sweep))
+        assert sweep.cases[1].runs[0].options['train']['perceptual_opt']['recipe'] == 'pointwise'

@@ -126,7 +126,8 @@ class SelfTrainingLoss(nn.Module):
         """Raise CheckpointError if a state does not fit. A subclass may instead replace its learner."""
         if name := find_other_shape(saved, self.learner.state_dict()):
             raise CheckpointError(
-                f'The saved loss network has another shape in {name}. Construct the loss with the saved network_t.'
+                f'The saved loss network has another shape in {name}. Construct the loss with the saved network_t, and '
+                'freeze the same layers of T before you load the state.'
             )
 
     def _load_learner(self, state: Mapping[str, Tensor], *, is_assigned: bool) -> None:

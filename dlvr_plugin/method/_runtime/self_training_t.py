@@ -109,8 +109,7 @@ class SelfTrainingT(nn.Module):
         """
         real, fake = cross_entropies(joint.real_logits, joint.fake_logits, mask)
         self.last_logits = joint.real_logits.detach(), joint.fake_logits.detach(), mask
-        if not (parameters := self._trained()):  # the caller has frozen T
-            return
+        parameters = self._trained()
         found = torch.autograd.grad(real + fake, parameters, retain_graph=retain_graph, allow_unused=True)
         parts = (torch.zeros_like(x) if each is None else each for x, each in zip(parameters, found, strict=True))
         # One vector needs the fewest kernels, and its parts have the strides that fused Adam requires.

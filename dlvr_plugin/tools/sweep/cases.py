@@ -13,6 +13,7 @@ from dlvr_plugin.core.typed_values import as_yaml
 from dlvr_plugin.data.clips.clip_folders import log_once
 from dlvr_plugin.options.problems import KeyPath, OptionsError
 from dlvr_plugin.options.yaml_reader import Document, read_file
+from dlvr_plugin.stored.results import pin_recipes
 from dlvr_plugin.tools.scoring.evaluation_file import GROUND_TRUTH
 from dlvr_plugin.tools.sweep.option_changes import ChangedOptions
 from dlvr_plugin.tools.sweep.slugs import choose_slugs
@@ -74,6 +75,7 @@ class _Planner:
         folder = self._root / 'sweeps' / self._name
         self._recorded = read_sweep(folder) if (folder / FILE_NAME).exists() else None
         self._color = self._recorded.color_init_scale if self._recorded else COLOR_INIT_SCALE
+        self._pins_recipes = self._recorded is not None and self._recorded.pins_recipes
         self._slugs: dict[str, str] = {}
         self._before: dict[str, Case] = {}
         self._runs: dict[str, PlannedRun] = {}
@@ -111,6 +113,7 @@ class _Planner:
             cases=tuple(cases),
             measure=self._measure,
             color_init_scale=self._color,
+            pins_recipes=self._pins_recipes,
         )
         return Plan(self._file, sweep, self._runs)
 
@@ -195,6 +198,8 @@ class _Planner:
                 log_once(str(self._error(at, problem)))
         if training.find(('network_t', 'type')) == 'LossNetT' and training.find(_COLOR) is None:
             training.set(_COLOR, self._color, document.place(('name',)))
+        if self._pins_recipes:
+            pin_recipes(training.document.value)
         name = f'{self._name}_{suffix}'
         training.set(('manual_seed',), seed, document.place(('seeds', self._seeds.index(seed))))
         training.set(('name',), name, document.place(('name',)))

@@ -95,6 +95,7 @@ class Sweep:
     color_init_scale: float = (
         COLOR_INIT_SCALE  # the default of ``LossNetT`` when the sweep was created, which all its runs keep
     )
+    pins_recipes: bool = False  # whether its runs need ``stored.results.pin_recipes`` to stay comparable
     retired: tuple[Run, ...] = ()  # runs whose cases have been removed from the sweep file
 
     @property
@@ -188,6 +189,7 @@ def write_sweep(sweep: Sweep) -> None:
         'cases': [_case_to_json(case) for case in sweep.cases],
         'measure': vars(sweep.measure),
         'color_init_scale': sweep.color_init_scale,
+        'pins_recipes': sweep.pins_recipes,
         'runs': runs,
     }
     sweep.folder.mkdir(parents=True, exist_ok=True)
@@ -229,5 +231,6 @@ def _from_json(content: Mapping[str, Any], root: Path) -> Sweep:
         cases=cases,
         measure=measure,
         color_init_scale=float(content['color_init_scale']),
+        pins_recipes=bool(content['pins_recipes']),
         retired=tuple(run for name, run in runs.items() if name not in named),
     )

@@ -140,7 +140,11 @@ def mixing_table(tables: Mapping[str, Sequence[Row]]) -> str:
                 cells += [format_mean([_mean(each, key) for each in seeds], COLUMNS[key][1]) for key in artifacts]
                 lines.append([heading if method == START else '', _MIXING[method], *cells])
     changes = 'LPIPS (%) ↓', 'DISTS (%) ↓', 'PSNR (dB) ↑', 'tOF (%) ↓'
-    return markdown(['Set', 'Run', *changes, *(COLUMNS[key][0] for key in artifacts)], lines).replace('± ', '±')
+    return (
+        markdown(['Set', 'Run', *changes, *(COLUMNS[key][0] for key in artifacts)], lines)
+        .replace('± ', '±')
+        .replace('| -0 |', '| 0 |')
+    )
 
 
 def mean_table(rows: Sequence[Row], name: str, labels: Mapping[str, str], keys: Sequence[str]) -> str:
