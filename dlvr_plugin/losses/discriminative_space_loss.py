@@ -13,7 +13,7 @@ from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built, FieldsOf, annotat
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.core.versions import uncompiled
 from dlvr_plugin.losses.loss_network_file import build_loss_network
-from dlvr_plugin.losses.matching_loss import Features, MatchingLoss, Shift
+from dlvr_plugin.losses.matching_loss import Features, MatchingLoss, Shift, checked_network
 from dlvr_plugin.method._runtime.call_record import note_call
 from dlvr_plugin.method._runtime.call_stack import warn_caller
 from dlvr_plugin.method._runtime.learning_t import LearningT
@@ -108,7 +108,7 @@ class DiscriminativeSpaceLoss(MatchingLoss):
         if not self._is_of_learning(name):
             super().__setattr__(name, value)
         elif name == 'net_t':
-            self.learning.replace_network(value)
+            self.learning.replace_network(checked_network(value))
         else:
             check_value(name, value, Weight)
             self.learning.lr = value

@@ -8,7 +8,7 @@ import torch
 from torch import Tensor, nn
 
 from dlvr_plugin.core.declarations import NOT_EMPTY, NOT_NEGATIVE, POSITIVE, check_arguments
-from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.losses.loss_network_file import build_loss_network
 from dlvr_plugin.losses.narrow_outputs import report_narrow_output
@@ -25,6 +25,15 @@ from dlvr_plugin.weights.model_zoo import resolve_weights
 Layers = Annotated[Sequence[Annotated[int, POSITIVE]], NOT_EMPTY]
 Shift = Annotated[int, NOT_NEGATIVE]
 Features = Sequence[Tensor]
+
+
+def checked_network(value: Any) -> Any:
+    """Return a value that is assigned to ``net_t``. Raise InvalidTypeError if it is not a module."""
+    if not isinstance(value, nn.Module):
+        raise InvalidTypeError(
+            f'net_t must be a loss network, got {value!r}. Pass a model name or a checkpoint as the argument path.'
+        )
+    return value
 
 
 class MatchingLoss(nn.Module):
@@ -57,7 +66,7 @@ class MatchingLoss(nn.Module):
     def __setattr__(self, name: str, value: Any) -> None:
         # A T that the caller assigns is frozen too, and belongs to no checkpoint.
         if name == 'net_t' and value is not self._modules.get(name):
-            value.requires_grad_(False).eval()
+            checked_network(value).requires_grad_(False).eval()
             self.frozen_digest, self.has_bundled_t = None, False
         super().__setattr__(name, value)
 

@@ -10,7 +10,7 @@ from torch import nn
 from torch.utils.checkpoint import checkpoint
 
 from dlvr_plugin.archs import LossNetT
-from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
+from dlvr_plugin.core.errors import CheckpointError, InvalidTypeError, InvalidValueError
 from dlvr_plugin.losses import CombinedLoss, DiscriminativeSpaceLoss, HuberLoss
 from dlvr_plugin.method import reference
 from dlvr_plugin.weights.checkpoint import read_weights
@@ -258,3 +258,10 @@ def test_freezing_all_of_t_gives_a_frozen_loss_with_a_random_shift():
     assert len(values) > 1
     assert min(values) > 0
     assert_identical(criterion.state_dict(), before)
+
+
+@pytest.mark.parametrize('train_t', [False, True])
+@pytest.mark.parametrize('value', [None, 'bundled_t'])
+def test_assigned_t_must_be_a_module(train_t, value):
+    with pytest.raises(InvalidTypeError, match=f'net_t.*{value}.*path'):
+        DiscriminativeSpaceLoss(train_t=train_t).net_t = value
