@@ -105,7 +105,7 @@ def test_color_scores_separate_noise_from_a_cast():
     gray = np.full((16, 16, 3), 100, np.uint8)
     tinted, specked = gray + np.uint8([4, 0, 0]), gray.copy()
     specked[::2, :, 2], specked[1::2, :, 2] = 110, 90
-    color_scores = import_script('color_scores').color_scores
+    color_scores = import_script('artifacts').color_scores
     expected = {'chroma_noise': 0, 'color_drift': 2, 'chroma_noise_gt': 0}
     assert color_scores([tinted, gray], [gray, gray]) == pytest.approx(expected, abs=1e-4)
     found = color_scores([specked], [gray])

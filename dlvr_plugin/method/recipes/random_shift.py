@@ -69,16 +69,11 @@ def fitting_shift(side: int, smallest: int) -> int:
     return next((each for each in (16, 8, 4, 2) if each <= side // 4 and each <= side - smallest), 0)
 
 
-def crop(clip: Tensor, offsets: Tensor, largest: int, *, flip: bool = False) -> Tensor:
-    """Remove ``largest`` rows and columns from a clip (..., H, W), without reading the two offsets from the device.
+def crop_alike(clips: Sequence[Tensor], offsets: Tensor, largest: int, *, flip: bool = False) -> list[Tensor]:
+    """Remove ``largest`` rows and columns from clips (..., H, W), without reading the two offsets from the device.
 
     With ``flip``, an axis is also reversed if its offset is in the upper half of the range.
     """
-    return crop_alike([clip], offsets, largest, flip=flip)[0]
-
-
-def crop_alike(clips: Sequence[Tensor], offsets: Tensor, largest: int, *, flip: bool = False) -> list[Tensor]:
-    """Apply ``crop`` to several clips of the same height and width."""
 
     def positions(side: int, offset: Tensor) -> Tensor:
         kept = offset + torch.arange(side - largest, device=offsets.device)
@@ -104,7 +99,7 @@ def crop_and_flip(clips: Sequence[Tensor], sample: Callable[[int], Tensor], larg
 
 
 def crop_unmasked(clips: Clips, sample: Callable[[int], Tensor], largest: int, *, flip: bool = False) -> Clips:
-    """Crop each sample as ``crop`` would if its masked border were not there.
+    """Crop each sample as ``crop_alike`` would if its masked border were not there.
 
     The remaining pixels move to the top left, so that they have the same alignment with T's strides. The rest of the
     frame is 0 in both clips and in the weights. Fewer rows and columns are removed if the region is small or sparse,

@@ -11,7 +11,7 @@ import numpy as np
 from blending import blend_like
 from clip_sets import prepare_set, restore_set
 from fine_tuning import Model
-from ratings import rate
+from ratings import rate, write_ratings
 from runs import training_minutes
 from scores import load_networks, score_set
 from sheets import SIZE, contact_sheet, grid_corners, profile_of
@@ -104,6 +104,12 @@ class Comparison:
         make_folder(self.out)
         write_outputs({self.out / name: content for name, content in files.items()}, sync=False)
         return crops
+
+    def rate(self, models: Sequence[Model], subject: str) -> None:
+        """Write blind pairs of the method ``subject`` against the other models, and count the answers so far."""
+        crops = self.crops(models)
+        del crops[TRUTH]
+        write_ratings(crops, subject, self.out)
 
     def report(self, models: Sequence[Model], *, with_pairs: bool = True) -> None:
         """Write all results to the output folder, and print the tables. The last model is rated against the others."""

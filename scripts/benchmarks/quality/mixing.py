@@ -12,18 +12,13 @@ from pathlib import Path
 from typing import Any
 
 import yaml
-from artifacts import phase_variation
-from color_scores import color_scores
-from downloads import fetch_listed, fetch_weights
+from downloads import fetch_weights
 from fine_tuning import Model
 from flags import existing_file
-from ratings import rate
 from safetensors.torch import save
-from tables import Row, csv_bytes, rating_table
-from tasks import START, TRUTH, VALIDATION, ClipSet
-from whole_clips import SETS, TASK, WholeClips, fetch_clips, parse_flags, thinned
-from whole_clips_deblur import BLURRED
-from whole_clips_edvr import WholeNetworks
+from tables import Row, csv_bytes
+from tasks import START, VALIDATION, ClipSet
+from whole_clips import DEBLURRING_TASK, EDVR_TASK, SETS, TASK, WholeClips, fetch_clips, parse_flags, thinned
 
 from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.core.command import exit_code_of
@@ -31,7 +26,6 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.filesystem.regular_files import hash_file
-from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.weights.checkpoint import read_weights
 from dlvr_plugin.weights.model_zoo import LOSS_NETWORK, resolve_weights
 
@@ -48,30 +42,20 @@ _OUTPUT = Path('results/benchmark/mixing')
 
 
 class Mixing(WholeClips):
-    """A comparison of BasicVSR models, with the scores of the mixing tables."""
+    """A comparison with only the metrics of the mixing tables."""
 
-    def score(self, models: Sequence[Model]) -> list[Row]:
-        """Return one row per set, model and clip."""
-        rows: list[Row] = []
-        for name in self.sets:
-            gt, folders = self.restore(name, models)
-            if name == VALIDATION and self.task.scale == 1:  # only the center of five blurred frames has a ground truth
-                gt, *folders = (thinned(each, first=2) for each in (gt, *folders))
-                scores = dists = self.evaluate(gt, folders, ['lpips', 'psnr', 'grid', 'dists'])
-            else:
-                scores = self.evaluate(gt, folders, ['lpips', 'psnr', 'tof', 'grid'])
-                dists = self.evaluate(thinned(gt), [*map(thinned, folders)], ['dists'])
-            for model, folder, by_clip, thin in zip(models, folders, scores, dists, strict=True):
-                for clip, found in by_clip.items():
-                    frames, truth = (list(ClipReader(each).read_frames(clip)) for each in (folder, gt))
-                    others = {**thin[clip], 'mosaic': phase_variation(frames, 4), **color_scores(frames, truth)}
-                    run = {'set': name, 'method': model.method, 'seed': model.seed, 'clip': clip}
-                    rows.append(run | found | others)
-        return rows
+    def measured_folders(self, name: str, models: Sequence[Model]) -> tuple[Path, list[Path]]:
+        """Keep only the center of five blurred validation frames, because the others have no ground truth."""
+        gt, folders = self.restore(name, models)
+        if name == VALIDATION and self.task.scale == 1:
+            gt, *folders = (thinned(each, first=2) for each in (gt, *folders))
+        return gt, folders
 
-
-class MixingOfNetworks(Mixing, WholeNetworks):
-    """The same for models that share no layers."""
+    def metrics(self, name: str, gt: Path, folders: Sequence[Path]) -> list[dict[str, Row]]:
+        """Return the columns of the plugin's metrics for each folder, by clip."""
+        if name == VALIDATION and self.task.scale == 1:
+            return self.evaluate(gt, folders, ['lpips', 'psnr', 'grid', 'dists'])
+        return self.with_dists(gt, folders, ['lpips', 'psnr', 'tof', 'grid'])
 
 
 def comparison_of(args: argparse.Namespace) -> Mixing:
@@ -79,21 +63,16 @@ def comparison_of(args: argparse.Namespace) -> Mixing:
     if args.generator == 'ovd':
         fetch_material(args.mirror)
         write_clips(DATA, pretraining_of('ovd-s-pixel'))
-        sets = {VALIDATION: ClipSet(DATA / 'deblur/val/gt', inputs=DATA / 'deblur/val/lq', rated=(1, 1))}
-        sets['REDS'] = replace(SETS['REDS'], inputs=BLURRED)
+        validation = ClipSet(DATA / 'deblur/val/gt', inputs=DATA / 'deblur/val/lq', rated=(1, 1))
     else:
         fetch_validation(args.mirror)
-        sets = {VALIDATION: ClipSet(VALIDATION_CLIPS, rated=(1, 1)), **SETS}
+        validation = ClipSet(VALIDATION_CLIPS, rated=(1, 1))
     if not args.validate:
-        fetch_clips(args.mirror)
-    if args.generator == 'ovd' and not args.validate:
-        sources = yaml.safe_load(Path(__file__).with_name('whole_clips_deblur.yml').read_bytes())['sources']
-        fetch_listed(sources, BLURRED.parent, args.mirror, [BLURRED])
+        fetch_clips(args.mirror, blurred=args.generator == 'ovd')
     if args.generator == 'basicvsr':
         fetch_weights(TASK.weights, args.mirror)
-        return Mixing(replace(TASK, sets=sets), args)
-    name, scale = ('whole_clips_deblur', 1) if args.generator == 'ovd' else ('whole_clips_edvr', 4)
-    return MixingOfNetworks(replace(TASK, name=name, cached=None, scale=scale, sets=sets), args)
+    task = {'basicvsr': TASK, 'edvr': EDVR_TASK, 'ovd': DEBLURRING_TASK}[args.generator]
+    return Mixing(replace(task, sets={VALIDATION: validation, **task.sets}), args)
 
 
 def _prepare_training_data(generator: str, host: str) -> None:
@@ -140,17 +119,7 @@ def train(name: str, seed: int, args: argparse.Namespace) -> Path:
 def _model(name: str, seed: int, args: argparse.Namespace) -> Model:
     if name in PLAN['runs']:
         return Model(name, train(name, seed, args), seed)
-    return Model(name, resolve_weights(name))
-
-
-def _rate(comparison: Mixing, start: Model, args: argparse.Namespace, out: Path) -> None:
-    """Write blind pairs of the first named run against the other runs and models, and count the answers."""
-    models = [_model(name, 0, args) for name in args.runs]
-    crops = comparison.crops([start, *models])
-    del crops[TRUTH]
-    answers = rate(crops, models[0].method, out / 'pairs')
-    write_outputs({out / 'ratings.csv': csv_bytes(answers)}, sync=False)
-    print(rating_table(answers) if answers else f'The pairs are in {out / "pairs"}.')
+    return Model(Path(name).stem, resolve_weights(name))
 
 
 def main(args: argparse.Namespace) -> None:
@@ -165,7 +134,8 @@ def main(args: argparse.Namespace) -> None:
     make_folder(comparison.out)
     start = Model(START, TASK.weights if args.generator == 'basicvsr' else resolve_weights(generator['start']))
     if args.rate:
-        _rate(comparison, start, args, comparison.out)
+        models = [_model(name, 0, args) for name in args.runs]
+        comparison.rate([start, *models], models[0].method)
         return
     seeds = {} if args.validate else generator.get('seeds', {})
     models = [_model(name, seed, args) for name in args.runs for seed in seeds.get(name, [0])]
@@ -178,7 +148,7 @@ def main(args: argparse.Namespace) -> None:
 if __name__ == '__main__':
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument('generator', choices=PLAN['generators'])
-    parser.add_argument('runs', nargs='*', metavar='RUN', help='runs or model names (default: those of the tables)')
+    parser.add_argument('runs', nargs='*', metavar='RUN', help='runs, model names or files (default: the tables)')
     parser.add_argument('--validate', action='store_true', help='score the validation clips, with one seed')
     parser.add_argument('--sets', nargs='+', choices=SETS, help='score only these test sets')
     parser.add_argument('--rate', action='store_true', help='write blind pairs of the first run against the others')

@@ -7,13 +7,10 @@ import argparse
 import sys
 from pathlib import Path
 
-from ratings import rate
+from ratings import write_ratings
 from sheets import SIZE, Crops, grid_corners
-from tables import csv_bytes, rating_table
 
 from dlvr_plugin.core.command import exit_code_of
-from dlvr_plugin.core.filesystem.files import make_folder
-from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.data.clips.clip_reader import ClipReader
 
 _OUT = Path('results/benchmark/demo')
@@ -34,11 +31,7 @@ def crops_of(test: str) -> Crops:
 
 def run() -> None:
     """Write the pairs, and print the answers so far."""
-    methods = {name: crops_of(test) for name, test in _MODELS.items()}
-    make_folder(_OUT)
-    if answers := rate(methods, 'edvr-s-pixel', _OUT / 'pairs'):
-        write_outputs({_OUT / 'ratings.csv': csv_bytes(answers)})
-        print(rating_table(answers))
+    write_ratings({name: crops_of(test) for name, test in _MODELS.items()}, 'edvr-s-pixel', _OUT)
 
 
 if __name__ == '__main__':

@@ -15,10 +15,11 @@ from collections.abc import Collection, Mapping
 from pathlib import Path
 
 from sheets import Crops, blind_pairs
-from tables import QUESTIONS, RATERS, Row
+from tables import QUESTIONS, RATERS, Row, csv_bytes, rating_table
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.filesystem.files import atomic_folder
+from dlvr_plugin.core.filesystem.files import atomic_folder, make_folder
+from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.data.clips.images import image_bytes
 
 
@@ -59,3 +60,11 @@ def rate(methods: Mapping[str, Crops], subject: str, out: Path) -> list[Row]:
             comparison = {'method': subject, 'rival': key['left'] if key['right'] == subject else key['right']}
             rows.append({**comparison, 'question': question, 'rater': rater, **key, 'answer': answers[name]})
     return sorted(rows, key=lambda row: (list(methods).index(row['rival']), row['crop']))
+
+
+def write_ratings(methods: Mapping[str, Crops], subject: str, out: Path) -> None:
+    """Write the pairs of ``rate`` and the answers so far to the folder ``out``, and print their table."""
+    make_folder(out)
+    answers = rate(methods, subject, out / 'pairs')
+    write_outputs({out / 'ratings.csv': csv_bytes(answers)}, sync=False)
+    print(rating_table(answers) if answers else f'The pairs are in {out / "pairs"}.')

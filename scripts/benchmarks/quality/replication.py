@@ -22,9 +22,8 @@ from pathlib import Path
 
 import numpy as np
 import yaml
-from artifacts import phase_variation
+from artifacts import color_scores, phase_variation
 from cache_basicvsr import cache_clips
-from color_scores import color_scores
 from flags import positive
 from replication_tables import absolute_table, study_table
 from sheets import SIZE, contact_sheet, grid_corners

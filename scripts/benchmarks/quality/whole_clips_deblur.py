@@ -6,21 +6,14 @@ rated against all others. Run it again to resume, or to count new answers of rat
 
 import argparse
 import sys
-from dataclasses import replace
-from pathlib import Path
 
-import yaml
-from downloads import fetch_listed, fetch_weights
+from downloads import fetch_weights
 from fine_tuning import Model
 from flags import existing_file
-from tasks import DATA
-from whole_clips import SETS, TASK, fetch_clips, parse_flags
-from whole_clips_edvr import DMPHN, WholeNetworks, with_checkpoints
+from whole_clips import BLURRED, DEBLURRING_TASK, DMPHN, WholeClips, fetch_clips, parse_flags, with_checkpoints
 
 from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.core.command import exit_code_of
-
-BLURRED = DATA / 'whole_clips_deblur/sources/blurred'
 
 
 def run(args: argparse.Namespace) -> None:
@@ -28,11 +21,8 @@ def run(args: argparse.Namespace) -> None:
     models = with_checkpoints([Model('Blurred input', BLURRED), Model('DMPHN', DMPHN)], args.files)
     apply_patches()
     fetch_weights(DMPHN, args.mirror)
-    fetch_clips(args.mirror)
-    sources = yaml.safe_load(Path(__file__).with_suffix('.yml').read_bytes())['sources']
-    fetch_listed(sources, BLURRED.parent, args.mirror, [BLURRED])
-    sets = {'REDS': replace(SETS['REDS'], inputs=BLURRED)}
-    WholeNetworks(replace(TASK, name='whole_clips_deblur', cached=None, scale=1, sets=sets), args).report(models)
+    fetch_clips(args.mirror, blurred=True)
+    WholeClips(DEBLURRING_TASK, args).report(models)
 
 
 if __name__ == '__main__':

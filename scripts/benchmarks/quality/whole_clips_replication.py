@@ -1,8 +1,7 @@
 """Test a full run of the paper's method beside its starting model, with the clips and the protocol of whole_clips.py.
 
-The default is the included basicvsr-replication. The scores also contain the color noise and the color cast. The
-command downloads the clips, and writes to results/benchmark/replication. Run it again to resume, or to count new
-answers of raters.
+The default is the included basicvsr-replication. The command downloads the clips, and writes to
+results/benchmark/replication. Run it again to resume, or to count new answers of raters.
 """
 
 import argparse
@@ -10,21 +9,17 @@ import sys
 from dataclasses import replace
 from pathlib import Path
 
-from color_scores import ColorScores, ColorScoresOfNetworks
-from comparison import Comparison
 from downloads import fetch_weights
 from fine_tuning import Model
 from flags import existing_file
-from ratings import rate
 from runs import checkpoints_of, logged_losses
-from tables import csv_bytes, rating_table
-from tasks import START, TRUTH, VALIDATION, ClipSet
-from whole_clips import TASK, WholeClips, fetch_clips, parse_flags
+from tables import csv_bytes
+from tasks import START, VALIDATION, ClipSet
+from whole_clips import EDVR_TASK, TASK, WholeClips, fetch_clips, parse_flags
 
 from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.weights.model_zoo import BASICVSR, resolve_weights
 
@@ -45,7 +40,7 @@ def validate(args: argparse.Namespace) -> None:
     fetch_validation(args.mirror)
     models = [Model(f'{_MODEL} {i}', file) for i, file in checkpoints_of(_EXPERIMENT).items() if i in _VALIDATED]
     task = replace(TASK, name='replication', sets={VALIDATION: ClipSet(VALIDATION_CLIPS, rated=(1, 1))})
-    comparison = ColorScores(task, argparse.Namespace(**{**vars(args), 'mode': 'validation'}))
+    comparison = WholeClips(task, argparse.Namespace(**{**vars(args), 'mode': 'validation'}))
     comparison.report([Model(START, TASK.weights), *models], with_pairs=False)
     write_outputs({comparison.out / 'losses.csv': csv_bytes(logged_losses(_EXPERIMENT))}, sync=False)
 
@@ -53,14 +48,13 @@ def validate(args: argparse.Namespace) -> None:
 def test(args: argparse.Namespace) -> None:
     """Score the fine-tuned model and its starting model, and write the blind pairs."""
     fetch_clips(args.mirror)
-    comparison: Comparison
     if args.edvr:
         apply_patches()
-        comparison = ColorScoresOfNetworks(replace(TASK, name='whole_clips_edvr', cached=None), args)
+        comparison = WholeClips(EDVR_TASK, args)
         models = [Model('edvr-s-pixel', resolve_weights('edvr-s-pixel')), Model('edvr-s-replication', args.edvr)]
     else:
         fetch_weights(TASK.weights, args.mirror)
-        comparison = ColorScores(TASK, args)
+        comparison = WholeClips(TASK, args)
         models = [Model(BASICVSR, TASK.weights), Model(_MODEL, resolve_weights(_MODEL))]
     comparison.out = _OUTPUT / models[-1].method
     comparison.report(models)
@@ -70,12 +64,9 @@ def rate_against_learned(args: argparse.Namespace) -> None:
     """Write blind pairs of both methods, and count the answers. whole_clips.py has the learned loss's scores."""
     fetch_clips(args.mirror)
     fetch_weights(TASK.weights, args.mirror)
-    crops = WholeClips(TASK, args).crops([Model(name, resolve_weights(name)) for name in ('basicvsr-learned', _MODEL)])
-    del crops[TRUTH]
-    make_folder(out := _OUTPUT / 'basicvsr-learned')
-    answers = rate(crops, _MODEL, out / 'pairs')
-    write_outputs({out / 'ratings.csv': csv_bytes(answers)}, sync=False)
-    print(rating_table(answers) if answers else f'The pairs are in {out / "pairs"}.')
+    comparison = WholeClips(TASK, args)
+    comparison.out = _OUTPUT / 'basicvsr-learned'
+    comparison.rate([Model(name, resolve_weights(name)) for name in ('basicvsr-learned', _MODEL)], _MODEL)
 
 
 if __name__ == '__main__':

@@ -28,13 +28,12 @@ from dlvr_plugin.weights.model_zoo import resolve_weights
 from dlvr_plugin.weights.training_state import states_in
 
 sys.path.append(str(Path(__file__).parents[2] / 'benchmarks' / 'quality'))
-from color_scores import ColorScoresOfNetworks
 from downloads import OTHER_SOURCES, fetch_listed
 from fine_tuning import Model
 from runs import logged_losses
 from tables import csv_bytes
 from tasks import START, VALIDATION, ClipSet
-from whole_clips import TASK, parse_flags
+from whole_clips import TASK, WholeClips, parse_flags
 
 _EDVR, _CLIPS = 'edvr-s-pixel', 'clean'
 _VALIDATION_CLIPS = ClipSet(DATA / 'DAVIS_val', (192, 256), rated=(1, 1))
@@ -122,7 +121,7 @@ def score(name: str, args: argparse.Namespace) -> None:
     files = {each: folder / f'models/net_g_{each}.pth' for each in range(step, last_iteration(folder) + 1, step)}
     models = [Model(f'{name} {iteration}', file) for iteration, file in files.items() if file.exists()]
     task = replace(TASK, name='paper_losses', cached=None, sets={VALIDATION: _VALIDATION_CLIPS})
-    comparison = ColorScoresOfNetworks(task, argparse.Namespace(**{**vars(args), 'mode': name}))
+    comparison = WholeClips(task, argparse.Namespace(**{**vars(args), 'mode': name}))
     comparison.report([Model(START, resolve_weights(_EDVR)), *models], with_pairs=False)
     if losses := logged_losses(folder):
         write_outputs({comparison.out / 'losses.csv': csv_bytes(losses)}, sync=False)
