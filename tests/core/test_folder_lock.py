@@ -38,9 +38,9 @@ def hold(file):
     receiver, sender = os.pipe()
 
     def acquire_and_stay():
-        FolderLock(file, 'it').acquire()
-        os.write(sender, b'held')
-        time.sleep(60)
+        with FolderLock(file, 'it'):
+            os.write(sender, b'held')
+            time.sleep(60)
 
     process = fork(acquire_and_stay)
     assert os.read(receiver, 4) == b'held'
@@ -72,10 +72,10 @@ def test_orphaned_worker_does_not_hold_the_lock(tmp_path):
     receiver, sender = os.pipe()
 
     def acquire_and_fork():
-        FolderLock(file, 'run').acquire()
-        worker = fork(lambda: time.sleep(60))
-        os.write(sender, str(worker).encode())
-        time.sleep(60)
+        with FolderLock(file, 'run'):
+            worker = fork(lambda: time.sleep(60))
+            os.write(sender, str(worker).encode())
+            time.sleep(60)
 
     holder = fork(acquire_and_fork)
     worker = int(os.read(receiver, 20))
@@ -123,6 +123,13 @@ def test_lock_is_exclusive_under_contention(tmp_path, monkeypatch):
     assert not list(tmp_path.rglob('.lock'))
 
 
+def test_leftover_file_with_the_name_in_its_first_byte_is_removed(tmp_path):
+    lock_inside(tmp_path).write_bytes(b'process 12 on node, since 2026-01-01 00:00:00\n')
+    with FolderLock(lock_inside(tmp_path), tmp_path):
+        pass
+    assert not any(tmp_path.iterdir())
+
+
 def test_release_removes_created_folders_only_if_empty(tmp_path):
     with FolderLock(lock_inside(tmp_path / 'a' / 'b'), 'b'):
         assert (tmp_path / 'a' / 'b').is_dir()
@@ -132,15 +139,17 @@ def test_release_removes_created_folders_only_if_empty(tmp_path):
     assert [path.name for path in (tmp_path / 'a').iterdir()] == ['c']
 
 
-@pytest.mark.parametrize('number', [errno.ENOLCK, errno.EOPNOTSUPP])
+@pytest.mark.parametrize('number', [errno.ENOLCK, errno.ENOSYS, errno.EOPNOTSUPP])
+@pytest.mark.posix('flock')
 def test_file_system_without_locking_logs_warning(tmp_path, monkeypatch, host_log, number):
-    def unsupported_flock(descriptor, blocking):
+    def unsupported_flock(descriptor, operation):
         raise OSError(number, os.strerror(number))
 
-    monkeypatch.setattr(folder_lock.filelock, 'lock_descriptor', unsupported_flock)
+    monkeypatch.setattr('fcntl.flock', unsupported_flock)
     with FolderLock(lock_beside(tmp_path / 'run'), tmp_path / 'run'):
         pass
     assert any(str(tmp_path / 'run') in message and os.strerror(number) in message for message in host_log)
+    assert not any(tmp_path.iterdir())
 
 
 @pytest.mark.posix('symlinks')

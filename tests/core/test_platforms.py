@@ -58,7 +58,6 @@ def test_relative_path_handles_separators_and_drives(tmp_path, monkeypatch):
 
 
 def test_lock_on_a_missing_drive_fails_instead_of_hanging(tmp_path, monkeypatch):
-    monkeypatch.setattr(folder_lock, '_OPEN_SECONDS', 0.01)
     monkeypatch.setattr(folder_lock, 'make_folder', Mock(side_effect=FileNotFoundError(2, 'No such path', 'Q:')))
     with pytest.raises(FileNotFoundError, match='Q:'):
         folder_lock.FolderLock(tmp_path / '.lock', 'the output').acquire()

@@ -4,15 +4,15 @@ The locks are native file locks, so they also work across machines if the shared
 processes do not inherit them, so a worker that outlives a killed run does not block other runs.
 """
 
-import contextlib
 import errno
 import os
 import re
 import socket
 import time
+from contextlib import suppress
 from pathlib import Path
 
-import filelock
+from filelock import FileLock, Timeout
 
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InUseError
@@ -21,21 +21,10 @@ from dlvr_plugin.core.filesystem.removal import remove_own
 from dlvr_plugin.core.platforms import IS_WINDOWS
 
 _GRACE_SECONDS = 0.5  # a killed process takes a moment to exit
-_OPEN_SECONDS = 1.0
+_RETRIES = 20
 _UNSUPPORTED = {errno.ENOLCK, errno.ENOSYS, errno.ENOTSUP, errno.EOPNOTSUPP}
-_HOLDER = re.compile(rb'(process \d+ on .*\n)?')
-_held: set[int] = set()  # file descriptors
-
-
-def _close_inherited_locks() -> None:
-    """Close inherited lock file descriptors in a forked child, so that the child does not keep the locks held."""
-    for descriptor in _held:
-        os.close(descriptor)
-    _held.clear()
-
-
-if hasattr(os, 'register_at_fork'):
-    os.register_at_fork(after_in_child=_close_inherited_locks)
+_HOLDER = re.compile(rb'\w+ (\d+ on .*)\n')
+_START = 1  # of the holder's name in the file, because Windows bars access to the locked first byte
 
 
 def lock_beside(target: Path) -> Path:
@@ -77,7 +66,9 @@ class FolderLock:
 
     def __init__(self, file: Path, what: object, advice: str = 'Wait for that process to finish, or stop it.') -> None:
         self.file, self.what, self.advice = file, what, advice
-        self._descriptor: int | None = None
+        # On Windows, filelock would also delete another program's file of this name.
+        self._lock = FileLock(file, timeout=_GRACE_SECONDS, thread_local=False, preserve_lock_file=True)
+        self._holder = ''
         self._made: list[Path] = []
 
     def __enter__(self) -> 'FolderLock':
@@ -89,97 +80,50 @@ class FolderLock:
 
     def acquire(self) -> None:
         """Acquire the lock, or raise InUseError if another process holds it."""
-        deadline = time.monotonic() + _GRACE_SECONDS
-        while self._descriptor is None:
-            descriptor = self._open()
-            try:
-                is_mine = self._try(descriptor)
-                # The previous holder may have removed the file since it was opened. Such a lock would block no one.
-                if is_mine and self._is_in_place(descriptor):
-                    self._descriptor = descriptor
-                elif not is_mine and time.monotonic() > deadline:
-                    raise InUseError(f'{self.what} is in use by {_holder(descriptor)}. {self.advice}')
-            finally:
-                if self._descriptor is None:
-                    os.close(descriptor)
-            if not is_mine:
-                time.sleep(_GRACE_SECONDS / 10)
-        _held.add(self._descriptor)
-        if _HOLDER.fullmatch(_read(self._descriptor)):  # another program's file of this name is locked, but not changed
-            _write_holder(self._descriptor)
-
-    def release(self) -> None:
-        """Release the lock if this process holds it."""
-        descriptor, self._descriptor = self._descriptor, None
-        if descriptor not in _held:  # never acquired, or acquired by the parent before a fork
-            return
-        _held.remove(descriptor)
-        # POSIX needs the file to be removed while it is locked. Windows cannot remove a file that is open.
-        is_removable = self._is_in_place(descriptor) and _HOLDER.fullmatch(_read(descriptor))
-        if IS_WINDOWS:
-            os.close(descriptor)
-        with contextlib.suppress(OSError):  # on Windows, the next holder may have opened it already
-            remove_own(self.file, lambda _: bool(is_removable), wait=False)
-        if not IS_WINDOWS:
-            os.close(descriptor)
-        remove_made(self._made)
-
-    def _open(self) -> int:
-        flags = os.O_RDWR | os.O_CREAT | getattr(os, 'O_NOFOLLOW', 0) | getattr(os, 'O_BINARY', 0)
-        deadline = time.monotonic() + _OPEN_SECONDS
-        while True:
-            try:
-                self._made += make_folder(self.file.parent)
-                if self.file.is_symlink():  # Windows has no O_NOFOLLOW
-                    raise OSError(errno.ELOOP, os.strerror(errno.ELOOP), str(self.file))
-                return os.open(self.file, flags, 0o666)
-            except FileNotFoundError as error:  # usually, the previous holder has just removed the folder
-                if time.monotonic() > deadline:
-                    raise FileNotFoundError(
-                        f'Cannot write to {self.what}: failed to create {error.filename}. Check that the drive is '
-                        'connected and that the path is not too long.'
-                    ) from error
-            except PermissionError as error:  # Windows also reports this while the previous holder deletes the file
-                if not IS_WINDOWS or time.monotonic() > deadline:
-                    raise PermissionError(
-                        f'Cannot write to {self.what}: permission denied while creating {error.filename}.'
-                    ) from error
-
-    def _try(self, descriptor: int) -> bool:
-        """Try to lock the open file, and return False if another process holds the lock."""
         try:
-            return filelock.lock_descriptor(descriptor, blocking=False)
+            self._lock_file(_RETRIES)
+        except Timeout:
+            holder = f'process {name}' if (name := _read_holder(self.file)) else 'another process'
+            raise InUseError(f'{self.what} is in use by {holder}. {self.advice}') from None
         except OSError as error:
             if error.errno not in _UNSUPPORTED:
-                raise OSError(error.errno, error.strerror, str(self.file)) from error
+                raise type(error)(f'Cannot write to {self.what}: {error}') from error
             get_logger().warning(
                 f'Failed to lock {self.what} ({error.strerror}). Make sure that no other process is using it.'
             )
-        return True
+        self._holder = f'{os.getpid()} on {socket.gethostname()}, since {time.strftime("%Y-%m-%d %H:%M:%S")}'
+        with suppress(OSError), self.file.open('r+b') as file:  # the lock also works without the name
+            if not self.file.stat().st_size or _read_holder(self.file):  # otherwise, the file is another program's
+                file.seek(_START)
+                file.write(f'process {self._holder}\n'.encode())
+                file.truncate()
 
-    def _is_in_place(self, descriptor: int) -> bool:
+    def release(self) -> None:
+        """Release the lock if this process holds it."""
+        holder, self._holder = self._holder, ''
+        if not holder.startswith(f'{os.getpid()} '):  # never acquired, or acquired by the parent before a fork
+            return
+        if IS_WINDOWS:  # it cannot remove an open file, whereas POSIX needs the file to be removed while it is locked
+            self._lock.release()
+        with suppress(OSError):  # on Windows, the next holder may have opened it already
+            remove_own(self.file, lambda file: _read_holder(file) == holder or not file.stat().st_size, wait=False)
+        self._lock.release()
+        remove_made(self._made)
+
+    def _lock_file(self, retries: int) -> None:
         try:
-            return os.path.samestat(os.fstat(descriptor), os.lstat(self.file))
-        except FileNotFoundError:
-            return False
+            self._made += make_folder(self.file.parent)
+            self._lock.acquire()
+        except FileNotFoundError:  # usually, the previous holder has just removed the folder
+            if not retries:
+                raise
+            self._lock_file(retries - 1)
 
 
-def _write_holder(descriptor: int) -> None:
-    """Record the process ID, host and time in the lock file. Write errors are ignored, as the lock still works."""
-    text = f'process {os.getpid()} on {socket.gethostname()}, since {time.strftime("%Y-%m-%d %H:%M:%S")}\n'
-    with contextlib.suppress(OSError):
-        os.ftruncate(descriptor, 0)
-        os.lseek(descriptor, 0, os.SEEK_SET)
-        os.write(descriptor, text.encode())
-
-
-def _holder(descriptor: int) -> str:
-    """Identify the process that holds a lock. The file's first byte is skipped because Windows cannot read it."""
-    line = _read(descriptor, start=1).decode(errors='replace').partition('\n')[0]
-    match = re.search(r'\d+ on .*', ''.join(filter(str.isprintable, line)))
-    return f'process {match[0]}' if match else 'another process'
-
-
-def _read(descriptor: int, start: int = 0) -> bytes:
-    os.lseek(descriptor, start, os.SEEK_SET)
-    return os.read(descriptor, 1000)
+def _read_holder(path: Path) -> str:
+    """Return the process ID, host and start time in a lock file, or '' if it has other content."""
+    with suppress(OSError), path.open('rb', buffering=0) as file:
+        file.seek(_START)
+        if match := _HOLDER.fullmatch(file.read(1000)):
+            return match[1].decode(errors='replace')
+    return ''
