@@ -8,7 +8,7 @@ from typing import Any
 from basicsr.utils import check_resume
 
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.core.filesystem.regular_files import hash_open, open_regular
+from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.core.filesystem.removal import is_plain_file, remove_own
 from dlvr_plugin.weights.checkpoint import read_checkpoint, write_checkpoint
 from dlvr_plugin.weights.model_zoo import is_model_name, resolve_weights
@@ -88,9 +88,7 @@ def read_complete_state(path: Path, models: Path) -> dict[str, Any]:
         network = models / name
         if not network.is_file():
             raise CheckpointError(f'{network} is missing, but the training state {path.name} requires it.')
-        with open_regular(network, error=CheckpointError) as file:
-            found = hash_open(file)
-        if found != digest:
+        if hash_file(network, error=CheckpointError) != digest:
             raise CheckpointError(
                 f'{network} does not match the hash recorded in {path.name}. The checkpoint is corrupt or belongs to a '
                 'different run.'

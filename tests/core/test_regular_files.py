@@ -2,7 +2,6 @@
 
 import json
 import os
-import sys
 import tempfile
 from pathlib import Path
 
@@ -64,19 +63,6 @@ def test_file_above_size_limit_is_rejected(tmp_path):
         read_regular(path, most_bytes=3)
 
 
-@pytest.mark.skipif(
-    sys.platform == 'win32', reason='requires sparse files, which os.truncate does not create on Windows'
-)
-def test_huge_text_and_json_files_are_rejected(tmp_path):
-    path = tmp_path / 'file'
-    path.touch()
-    os.truncate(path, 2**41)  # a sparse file that uses no disk space
-    with pytest.raises(DataError, match='too large'):
-        read_lines(path)
-    with pytest.raises(DataError, match='too large'):
-        read_json(path)
-
-
 @pytest.mark.parametrize(
     ('content', 'message'),
     [
@@ -111,7 +97,7 @@ def test_text_files_with_byte_order_mark_are_decoded(tmp_path, encoding):
     path.write_text('ä 1\nb 2\n', encoding)
     assert read_lines(path) == ['ä 1', 'b 2']
     path.write_bytes(path.read_bytes()[:2] + b'\x00\xd8')
-    with pytest.raises(DataError, match='x is corrupt|x: byte 0 .*UTF-8.*line 1'):
+    with pytest.raises(DataError, match=r'x: byte \d .*line 1.*UTF-8'):
         read_lines(path)
 
 

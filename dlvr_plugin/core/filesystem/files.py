@@ -1,10 +1,10 @@
 """Atomic writes of files and folders, and related path utilities."""
 
 import contextlib
-import errno
 import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from itertools import takewhile
 from pathlib import Path
 
 from dlvr_plugin.core.filesystem.removal import remove_own
@@ -58,25 +58,14 @@ def make_folder(path: Path) -> list[Path]:
         FileExistsError: The path or one of its parents exists and is not a folder.
         OSError: A folder cannot be created.
     """
-    made: list[Path] = []
-    for folder in reversed([path, *path.parents]):
-        if folder.is_dir():
-            continue
-        try:
-            folder.mkdir()
-            made.insert(0, folder)
-        except (FileNotFoundError, PermissionError) as error:
-            if folder.parent != folder:
-                raise
-            raise FileNotFoundError(
-                errno.ENOENT, f'Cannot create {path} because the drive or network share is not available', str(folder)
-            ) from error
-        except FileExistsError as error:
-            if not folder.is_dir():  # otherwise, another process has just created it
-                raise FileExistsError(
-                    f'Cannot create the folder {path}: {folder} is not a folder. Choose a different path.'
-                ) from error
-    return made
+    missing = list(takewhile(lambda folder: not folder.is_dir(), (path, *path.parents)))
+    try:
+        path.mkdir(parents=True, exist_ok=True)
+    except (FileExistsError, NotADirectoryError) as error:
+        raise FileExistsError(
+            f'Cannot create the folder {path}: {(missing or [path])[-1]} is not a folder. Choose a different path.'
+        ) from error
+    return missing
 
 
 def remove_made(folders: Sequence[Path]) -> None:

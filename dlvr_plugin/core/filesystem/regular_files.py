@@ -1,10 +1,8 @@
-"""Utilities for reading input files safely, with file type and size checks and errors that include the path.
+"""Reads input files, with errors that include the path.
 
-Only regular files are accepted, because a FIFO can block forever and a device such as ``/dev/zero`` never ends. The
-checks run on the open file descriptor, because the file could otherwise be replaced between checking and opening it.
+Only regular files are accepted, because a FIFO can block forever and a device such as ``/dev/zero`` never ends.
 """
 
-import codecs
 import hashlib
 import json
 import os
@@ -18,20 +16,11 @@ from typing import Any, BinaryIO
 from dlvr_plugin.core.errors import DataError, UserError
 from dlvr_plugin.core.names import nearest_beside
 
-MOST_BYTES_OF_TEXT = 2**28  # for clip and frame lists; a list of a million frames needs about a quarter of this
-
 MOST_BYTES_OF_IMAGE = 2**30
 """The size limit for an image file. An uncompressed 8K frame with 16 bits per channel needs about a fifth of this."""
 
-_MOST_BYTES_OF_JSON = 2**30
 _IN_SHAPE = re.compile(r'\s*,\s*(?=[\d\s,]*\))')  # the commas in a shape such as (720, 1280, 3)
-_KINDS = (
-    (stat.S_ISDIR, 'a folder'),
-    (stat.S_ISFIFO, 'a FIFO'),
-    (stat.S_ISCHR, 'a device'),
-    (stat.S_ISBLK, 'a device'),
-    (stat.S_ISSOCK, 'a socket'),
-)
+_KINDS = {stat.S_IFDIR: 'a folder', stat.S_IFIFO: 'a FIFO', stat.S_IFSOCK: 'a socket'}
 
 
 @contextmanager
@@ -44,17 +33,21 @@ def open_regular(
         UserError: The path is missing, not a regular file, too large or unreadable. ``error`` selects the subclass.
     """
     try:
-        # Without O_NONBLOCK, opening a FIFO blocks until there is a writer. The flag has no effect on regular files.
-        descriptor = os.open(path, os.O_RDONLY | getattr(os, 'O_NONBLOCK', 0) | getattr(os, 'O_BINARY', 0))
-    except (OSError, ValueError) as problem:  # a name with a NUL is a ValueError
-        raise error(_why_not_opened(path, problem)) from problem
-    status = os.fstat(descriptor)
-    if not stat.S_ISREG(status.st_mode):
-        os.close(descriptor)
-        raise error(f'{path} is {_kind_of(status.st_mode)}, not a file.')
-    with os.fdopen(descriptor, 'rb') as file:
+        status = os.stat(path)
+        if not stat.S_ISREG(status.st_mode):
+            raise error(f'{path} is {_KINDS.get(stat.S_IFMT(status.st_mode), "a device")}, not a file.')
         if most_bytes is not None and status.st_size > most_bytes:
             raise error(f'{path} is too large: {status.st_size} bytes exceeds the limit of {most_bytes} bytes.')
+        file = open(path, 'rb')  # noqa: SIM115  # the errors of the caller's block must not be caught here
+    except UserError:  # a ValueError
+        raise
+    except FileNotFoundError as problem:
+        raise error(f'{path} does not exist.{nearest_beside(Path(path))}') from problem
+    except OSError as problem:
+        raise error(f'{path} cannot be read: {problem.strerror}.') from problem
+    except ValueError as problem:  # in YAML, "data\0" has a NUL
+        raise error(f'{str(path)!r} is not a valid file name: {problem}.') from problem
+    with file:
         yield file
 
 
@@ -62,33 +55,26 @@ def read_regular(path: str | Path, *, most_bytes: int | None = None, error: type
     """Return the contents of a regular file. See ``open_regular`` for the arguments and exceptions."""
     with open_regular(path, most_bytes=most_bytes, error=error) as file:
         try:
-            # read(n) allocates n bytes first, so the limit is requested only if the file has grown.
-            size = os.fstat(file.fileno()).st_size
-            content = file.read(size + 1)
-            if len(content) > size:
-                content += file.read(-1 if most_bytes is None else max(most_bytes - size, 0))
+            return file.read()
         except OSError as problem:
             raise error(f'{path} cannot be read: {problem.strerror}.') from problem
-    if most_bytes is not None and len(content) > most_bytes:  # the file grew while it was being read
-        raise error(f'{path} is too large: the limit is {most_bytes} bytes.')
-    return content
 
 
-def read_text(path: str | Path, *, most_bytes: int = MOST_BYTES_OF_TEXT, error: type[UserError] = DataError) -> str:
-    """Return the contents of a UTF-8 or UTF-16 text file, without the byte order mark."""
-    content = read_regular(path, most_bytes=most_bytes, error=error)
-    is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+def decode_text(content: bytes, path: str | Path, error: type[UserError] = DataError) -> str:
+    """Decode a text file as ``json.loads`` does: UTF-8 or UTF-16, without the byte order mark. Else raise ``error``."""
     try:
-        return content.decode('utf-16' if is_utf16 else 'utf-8-sig')
+        return content.decode(json.detect_encoding(content))
     except UnicodeDecodeError as problem:
-        if is_utf16:
-            raise error(
-                f'{path} is corrupt or truncated: it has a UTF-16 byte order mark, but is not valid UTF-16.'
-            ) from problem
         line = content.count(b'\n', 0, problem.start) + 1
         raise error(
-            f'{path}: byte {problem.start} is not valid UTF-8 (line {line}). Save the file as UTF-8.'
+            f'{path}: byte {problem.start} is not valid {problem.encoding.upper()} (line {line}). Save the file as '
+            'UTF-8.'
         ) from problem
+
+
+def read_text(path: str | Path, *, most_bytes: int | None = None) -> str:
+    """Return the contents of a text file. Raise DataError if it cannot be read."""
+    return decode_text(read_regular(path, most_bytes=most_bytes), path)
 
 
 def read_lines(path: str | Path) -> list[str]:
@@ -105,11 +91,10 @@ def read_list(path: str | Path) -> dict[int, str]:
 
 
 def read_json(path: str | Path) -> Any:
-    """Parse a JSON file. Raise DataError if it is not valid JSON or is nested too deeply."""
+    """Parse a JSON file. Raise DataError if it is not valid JSON."""
+    content = read_regular(path)
     try:
-        return json.loads(read_regular(path, most_bytes=_MOST_BYTES_OF_JSON), parse_constant=_read_constant)
-    except DataError:  # a subclass of ValueError
-        raise
+        return json.loads(content, parse_constant=_read_constant)
     except RecursionError as problem:
         raise DataError(f'{path} is corrupt: lists or objects are nested too deeply.') from problem
     except ValueError as problem:
@@ -131,6 +116,12 @@ def hash_open(file: BinaryIO) -> str:
     return digest.hexdigest()
 
 
+def hash_file(path: Path, *, error: type[UserError] = DataError) -> str:
+    """Return the SHA-256 hex digest of a file. Raise ``error`` if it cannot be opened."""
+    with open_regular(path, error=error) as file:
+        return hash_open(file)
+
+
 def check_name(path: str | Path) -> None:
     """Raise DataError if a path is not valid UTF-8, since such paths cannot be written to meta files or reports."""
     try:
@@ -144,27 +135,3 @@ def _read_constant(name: str) -> float:
     if name == 'NaN':  # this package never writes NaN
         raise ValueError('NaN is not a valid JSON value')
     return float(name)
-
-
-def _kind_of(mode: int) -> str:
-    return next((name for is_kind, name in _KINDS if is_kind(mode)), 'a special file')
-
-
-def _why_not_opened(path: str | Path, problem: OSError | ValueError) -> str:
-    if isinstance(problem, ValueError):
-        return f'{str(path)!r} is not a valid file name: {problem}.'
-    if isinstance(problem, FileNotFoundError):
-        return f'{path} does not exist.{nearest_beside(Path(path))}'
-    try:
-        mode = os.stat(path).st_mode
-    except OSError:
-        mode = stat.S_IFREG
-    if not stat.S_ISREG(mode):  # a socket cannot be opened at all
-        return f'{path} is {_kind_of(mode)}, not a file.'
-    return f'{path} cannot be read: {problem.strerror}.'
-
-
-def hash_file(path: Path) -> str:
-    """Return the SHA-256 hex digest of a file."""
-    with open_regular(path) as file:
-        return hash_open(file)
