@@ -4,33 +4,31 @@ Tags that construct Python objects are rejected. A file may contain only strings
 Anchors (``&name``), aliases (``*name``) and merge keys (``<<``) are supported.
 """
 
-import codecs
-import locale
-import math
+import itertools
 import re
 import unicodedata
-from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 import yaml
 
-from dlvr_plugin.core.filesystem import regular_files
+from dlvr_plugin.core.filesystem.regular_files import decode_text, read_regular
 from dlvr_plugin.core.names import BACKSLASH_HINT, nearest_beside, shorten
 from dlvr_plugin.options.problems import KeyPath, OptionsError, dotted
+from dlvr_plugin.stored.options import upgrade_option_file
 
 _MOST_BYTES = 2**18  # the largest bundled option file has about 3,000 bytes
-_MOST_NODES = 5_000  # keys and values before aliases are expanded; parsing this many takes half a second
-_MOST_VALUES = 20_000  # after aliases are expanded; protects against files crafted to exhaust memory
+_MOST_VALUES = 20_000  # keys and values after aliases are expanded; protects against files crafted to exhaust memory
 _DEEPEST = 50
-_MOST_DIGITS = 100  # per number; 310 digits would overflow a float
+_TOO_DEEP = f'sections, lists or aliases are nested more than {_DEEPEST} levels deep.'
 # Unicode spaces that are often pasted from web pages and word processors. YAML does not treat them as whitespace.
 _ODD_SPACE = r'[\u00a0\u1680\u2000-\u200b\u202f\u205f\u3000\ufeff]'
 # In other positions, such a space may be intentional.
 _ODD_IN_VALUE = re.compile(rf'^{_ODD_SPACE}|{_ODD_SPACE}$|:{_ODD_SPACE}|{_ODD_SPACE}#')
 _CORE = 'tag:yaml.org,2002:'
-_TAGS = {_CORE + name for name in ('null', 'bool', 'int', 'float', 'str', 'seq', 'map', 'merge', 'timestamp')}
+_KEY_TAGS = {_CORE + name for name in ('str', 'int', 'merge')}
+_TAGS = _KEY_TAGS | {_CORE + name for name in ('null', 'bool', 'float', 'seq', 'map', 'timestamp')}
 
 
 @dataclass
@@ -77,9 +75,7 @@ def read_file(path: str | Path) -> Document:
         raise OptionsError(
             f'{path} does not exist.{nearest_beside(path)} Paths are relative to the current folder, {Path.cwd()}.'
         )
-    if path.is_dir():
-        raise OptionsError(f'{path} is a folder. Pass an option file (.yml).')
-    content = regular_files.read_regular(path, most_bytes=_MOST_BYTES, error=OptionsError)
+    content = read_regular(path, most_bytes=_MOST_BYTES, error=OptionsError)
     document = read_text(decode_options(content, path), str(path))
     if document.value is None:
         raise OptionsError(f'{path} is empty. Expected sections like datasets, network_g and path.')
@@ -91,29 +87,8 @@ def read_file(path: str | Path) -> Document:
 
 
 def decode_options(content: bytes, path: str | Path) -> str:
-    """Decode an option file as UTF-8, as UTF-16 if it has a byte order mark, or else in the locale's encoding.
-
-    Raises:
-        OptionsError: None of these encodings fits.
-    """
-    if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        with suppress(UnicodeDecodeError):
-            return content.decode('utf-16')
-        raise OptionsError(f'{path} is corrupt or truncated: it has a UTF-16 byte order mark, but is not valid UTF-16.')
-    try:
-        return content.decode('utf-8-sig')
-    except UnicodeDecodeError as problem:
-        with suppress(UnicodeDecodeError):
-            return content.decode(_locale_encoding())
-        line = content.count(b'\n', 0, problem.start) + 1
-        raise OptionsError(
-            f'{path}: byte {problem.start} is not valid UTF-8 (line {line}). Save the file as UTF-8.'
-        ) from problem
-
-
-def _locale_encoding() -> str:
-    # Only getencoding, which Python 3.11 added, ignores the UTF-8 mode that the subprocesses of a sweep run in.
-    return str(getattr(locale, 'getencoding', locale.getpreferredencoding)())
+    """Return the text of an option file. Raise OptionsError if its encoding is not UTF-8 or UTF-16."""
+    return decode_text(upgrade_option_file(content), path, OptionsError)
 
 
 def read_text(text: str, name: str, *, with_lines: bool = True) -> Document:
@@ -122,11 +97,10 @@ def read_text(text: str, name: str, *, with_lines: bool = True) -> Document:
     Raises:
         OptionsError: The text is not valid YAML, or does not consist of plain values. The message includes the line.
     """
-    places: dict[KeyPath, str] = {}
     try:
-        loader = _Loader(text, name, with_lines, places)
-        node = loader.get_single_node()
-        return Document(name, None if node is None else loader.build(node, ()), places)
+        return _Loader(text, name, with_lines).read_document()
+    except RecursionError:
+        raise OptionsError(f'{name}: {_TOO_DEEP}') from None
     except yaml.MarkedYAMLError as error:
         mark: Any = error.problem_mark or error.context_mark
         problem = '. '.join(' '.join(part.split()) for part in (error.context, error.problem) if part)
@@ -157,107 +131,68 @@ def _explain_space(found: str) -> str:
 
 
 class _Loader(yaml.SafeLoader):
-    """A YAML loader that builds only plain values, and fails fast on oversized or deeply nested input."""
+    """Builds plain values from the nodes that PyYAML has parsed, and records the location of each key."""
 
-    def __init__(self, text: str, source: str, with_lines: bool, places: dict[KeyPath, str]) -> None:
+    def __init__(self, text: str, source: str, with_lines: bool) -> None:
         super().__init__(text)
-        self.source, self.with_lines, self.places = source, with_lines, places
-        self.num_nodes = self.num_values = self.depth = 0
-        self.extents: dict[yaml.Node, tuple[int, int]] = {}  # number of values and nesting depth of each node
+        self.document, self.with_lines, self.counter = Document(source, None), with_lines, itertools.count(1)
 
-    def place(self, node: yaml.Node | yaml.Event) -> str:
-        mark: Any = node.start_mark
-        return f'{self.source}:{mark.line + 1}' if self.with_lines else self.source
+    def read_document(self) -> Document:
+        if (root := self.get_single_node()) is not None:
+            self._check(root, 1)  # first, because resolving merge keys can take exponential time
+            self.document.value = self._build(root, ())
+        return self.document
 
-    def error(self, node: yaml.Node | yaml.Event, message: str) -> OptionsError:
-        return OptionsError(f'{self.place(node)}: {message}')
+    def _place(self, node: yaml.Node) -> str:
+        return f'{self.document.name}:{node.start_mark.line + 1}' if self.with_lines else self.document.name
 
-    def compose_node(self, parent: yaml.Node | None, index: Any) -> yaml.Node:
-        """Compose a YAML node while enforcing the size and nesting limits, counting aliases at their expanded size."""
-        event = self.peek_event()
-        self.num_nodes, self.depth = self.num_nodes + 1, self.depth + 1
-        if self.depth > _DEEPEST:
-            raise self.error(event, f'sections and lists are nested more than {_DEEPEST} levels deep.')
-        if self.num_nodes > _MOST_NODES:
-            raise self.error(event, f'the file is too large: it has more than {_MOST_NODES} keys and values.')
-        node: Any = super().compose_node(parent, index)
-        is_alias = isinstance(event, yaml.AliasEvent)
-        if not is_alias:
-            parts = node.value if isinstance(node, yaml.SequenceNode) else []
-            parts = [each for entry in node.value for each in entry] if isinstance(node, yaml.MappingNode) else parts
-            sizes, heights = zip((0, 0), *(self.extents[each] for each in parts), strict=True)
-            self.extents[node] = 1 + sum(sizes), 1 + max(heights)
-        elif node not in self.extents:
-            raise self.error(event, f'the section or list {event.anchor} contains itself.')
-        size, height = self.extents[node]
-        self.num_values += size if is_alias else 1
-        if self.num_values > _MOST_VALUES:
-            raise self.error(event, f'aliases expand to more than {_MOST_VALUES} values.')
-        self.depth -= 1
-        if self.depth + height > _DEEPEST:
-            raise self.error(event, f'aliases expand to sections that are nested more than {_DEEPEST} levels deep.')
-        return node
+    def _error(self, node: yaml.Node, message: str) -> OptionsError:
+        return OptionsError(f'{self._place(node)}: {message}')
 
-    def build(self, node: yaml.Node, key: KeyPath) -> Any:
-        """Convert a node to a plain Python value, and record the locations of its keys."""
+    def _check(self, node: yaml.Node, depth: int) -> None:
+        """Check the limits, the tags and the keys of a node and its descendants, with all aliases expanded."""
+        if depth > _DEEPEST:
+            raise self._error(node, _TOO_DEEP)
+        if next(self.counter) > _MOST_VALUES:
+            raise self._error(node, f'the file has more than {_MOST_VALUES} keys and values, including its aliases.')
         if node.tag not in _TAGS:
-            raise self.error(
+            raise self._error(
                 node,
                 f'the tag {node.tag.replace(_CORE, "!!")} is not allowed. Options may contain only strings, numbers, '
                 'booleans, lists and sections. Nothing was executed.',
             )
+        children = [] if isinstance(node, yaml.ScalarNode) else node.value
+        if isinstance(node, yaml.MappingNode):
+            children, seen = itertools.chain(*node.value), dict[str, yaml.Node]()
+            for name, _ in node.value:
+                if name.tag not in _KEY_TAGS or not isinstance(name, yaml.ScalarNode):
+                    raise self._error(name, f'the key {_shorten(name.value)} must be text. Put it in quotes.')
+                if (first := seen.setdefault(name.value, name)) is not name:
+                    message = f'duplicate key {name.value}, first defined at {self._place(first)}. Remove one of them.'
+                    raise self._error(name, message)
+        for child in children:
+            self._check(child, depth + 1)
+
+    def _build(self, node: yaml.Node, key: KeyPath) -> Any:
         if isinstance(node, yaml.ScalarNode):
             return self._build_scalar(node)
         if isinstance(node, yaml.MappingNode):
-            entries = self._entries(node)
+            self.flatten_mapping(node)
+            entries = {self._build_scalar(name): (name, value) for name, value in node.value}
         else:
             entries = {index: (each, each) for index, each in enumerate(node.value)}
-        values = {}
-        for name, (named_at, value) in entries.items():
-            inner = (*key, name)
-            self.places[inner], values[name] = self.place(named_at), self.build(value, inner)
+        self.document.places.update({(*key, name): self._place(start) for name, (start, _) in entries.items()})
+        values = {name: self._build(value, (*key, name)) for name, (_, value) in entries.items()}
         return values if isinstance(node, yaml.MappingNode) else list(values.values())
 
-    def _entries(self, node: yaml.MappingNode) -> dict[str | int, tuple[yaml.Node, yaml.Node]]:
-        """Return the items of a YAML mapping with merge keys (``<<``) resolved. Explicit keys take precedence."""
-        own: dict[str | int, tuple[yaml.Node, yaml.Node]] = {}
-        merged: dict[str | int, tuple[yaml.Node, yaml.Node]] = {}
-        for name_node, value_node in node.value:
-            if name_node.tag == _CORE + 'merge':
-                for each in value_node.value if isinstance(value_node, yaml.SequenceNode) else [value_node]:
-                    if not isinstance(each, yaml.MappingNode):
-                        raise self.error(value_node, 'the merge key << requires a section or a list of sections.')
-                    for name, entry in self._entries(each).items():
-                        merged.setdefault(name, entry)
-                continue
-            name = self.build(name_node, ())
-            if isinstance(name, bool) or not isinstance(name, (str, int)):
-                message = f'a key must be a string or an integer, got {_shorten(name)}. Put the key in quotes.'
-                raise self.error(name_node, message)
-            if name in own:
-                first = self.place(own[name][0])
-                message = f'duplicate key {name}, first defined at {first}. Remove one of them.'
-                raise self.error(name_node, message)
-            own[name] = (name_node, value_node)
-        return {**merged, **own}
-
     def _build_scalar(self, node: yaml.ScalarNode) -> Any:
-        tag, shown = node.tag.replace(_CORE, '!!'), _shorten(node.value)
         if node.style is None and (found := _ODD_IN_VALUE.search(node.value)):
-            raise self.error(node, f'{shown} contains {_explain_space(found[0].strip(":#"))}')
-        if tag in ('!!int', '!!float') and len(node.value) > _MOST_DIGITS:
-            raise self.error(
-                node,
-                f'{shown} is too long for a number ({len(node.value)} characters, the limit is {_MOST_DIGITS}). '
-                'If the value is a string, put it in quotes.',
-            )
+            raise self._error(node, f'{_shorten(node.value)} contains {_explain_space(found[0].strip(":#"))}')
         try:
-            value = self.construct_object(node)
-        except (ValueError, TypeError, KeyError, AttributeError, OverflowError, yaml.YAMLError) as error:
-            raise self.error(node, f'{shown} is not a valid {tag} value.') from error
-        if isinstance(value, float) and math.isinf(value) and 'inf' not in node.value.lower():
-            raise self.error(node, f'{shown} is too large for a floating-point number.')
-        return value
+            return self.construct_object(node)
+        except (ValueError, TypeError, LookupError, AttributeError, OverflowError, yaml.YAMLError) as error:
+            tag = node.tag.replace(_CORE, '!!')
+            raise self._error(node, f'{_shorten(node.value)} is not a valid {tag} value.') from error
 
 
 def force(document: Document, entries: list[str]) -> None:

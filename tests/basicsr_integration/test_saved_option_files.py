@@ -48,11 +48,28 @@ def run(tmp_path, monkeypatch):
     return start
 
 
-@pytest.mark.parametrize('encoding', ['utf-8', 'utf-8-sig', 'utf-16', 'gbk'])
-def test_both_readers_try_unicode_before_the_locale(run, text, tmp_path, monkeypatch, encoding):
+HEADER = '# GENERATE TIME: Mon Jan  5 10:00:00 2026\n# CMD:\n# train.py -opt 照.yml\n\n'.encode()
+
+
+@pytest.mark.parametrize(
+    ('header', 'encoding'),
+    [(b'', 'utf-8'), (b'', 'utf-8-sig'), (b'', 'utf-16'), (HEADER, 'utf-8'), (HEADER, 'utf-16'), (2 * HEADER, 'gbk')],
+    ids=['UTF-8', 'UTF-8 with BOM', 'UTF-16', 'copy in UTF-8', 'copy in UTF-16', 'copy in GBK'],
+)
+def test_both_readers_accept_unicode_files_and_saved_copies(run, text, tmp_path, monkeypatch, header, encoding):
     monkeypatch.setattr('locale.getencoding', lambda: 'gbk', raising=False)
-    assert run(f'# 测试\n{text}'.replace('name: tiny', 'name: 照片').replace('\n', '\r\n').encode(encoding)) == ''
-    assert os.listdir(tmp_path / 'results') == [read_file(tmp_path / 'run.yml').value['name']] == ['照片']
+    text = f'# 测试\n{text}'.replace('name: tiny', 'name: 照片').replace('\n', '\r\n')
+    assert run(header + text.encode(encoding)) == ''
+    document = read_file(tmp_path / 'run.yml')
+    assert os.listdir(tmp_path / 'results') == [document.value['name']] == ['照片']
+    line = header.count(b'\n') + text.splitlines().index('name: 照片') + 1
+    assert document.place(('name',)).endswith(f':{line}')
+
+
+def test_file_in_the_encoding_of_the_locale_is_rejected(run, text, monkeypatch, host_log):
+    monkeypatch.setattr('locale.getencoding', lambda: 'gbk', raising=False)
+    assert run(f'\n# 测试\n{text}'.encode('gbk')) == 'failed'
+    assert all(part in host_log[-1] for part in ('run.yml', 'line 2', 'UTF-8'))
 
 
 @pytest.mark.slow

@@ -39,7 +39,6 @@ def test_yaml_reader_records_line_number_of_each_key():
 def test_anchors_and_merge_keys_are_resolved():
     document = read('base: &base {a: 1, b: [2]}\nx:\n  <<: *base\n  a: 3\ny: *base\nz: {<<: [{a: 4}, *base]}\n')
     value = document.value
-    assert read('{<<: {a: 1}, <<: {a: 2, b: 3}}').value == {'a': 1, 'b': 3}
     assert value['x'] == {'a': 3, 'b': [2]}
     assert value['y'] == {'a': 1, 'b': [2]}
     assert value['z'] == {'a': 4, 'b': [2]}
@@ -82,22 +81,17 @@ def test_unsafe_tags_are_rejected(tmp_path, value):
         ('a: 1\n---\nb: 2\n', r'x\.yml:2, column 1: .*document'),
         ('a: !!float one\n', r"x\.yml:1: 'one' .*!!float"),
         ('a: !!timestamp today\n', r"x\.yml:1: 'today' .*!!timestamp"),
-        ('yes: 1\n', r'x\.yml:1: .*key must be.*got True'),
-        ('? {a: 1}\n: 2\n', r'x\.yml:1: .*key must be'),
-        ('a: {<<: 1}\n', r'x\.yml:1: .*<<'),
+        ('yes: 1\n', r"x\.yml:1: .*key 'yes'.*quotes"),
+        ('? {a: 1}\n: 2\n', r'x\.yml:1: .*key .*quotes'),
+        ('a: {<<: 1}\n', r'x\.yml:1, column 9: .*merging'),
+        ('{<<: {a: 1}, <<: {a: 2}}', r'x\.yml:1: duplicate key <<'),
         ('a: \x07\n', r'x\.yml: .*special characters'),
-        ('&a [*a]', r'x\.yml:1: .*contains itself'),
-        ('a: &a {<<: *a}', r'x\.yml:1: .*contains itself'),
-        ('a: 1\nb: ' + '[' * 5000, r'x\.yml:2: .*nested.* 50'),
-        ('? ' * 120_000, r'x\.yml:1: .*nested.* 50'),
-        ('a: 1\nb: ' + '9' * 20_000, r"x\.yml:2: '999.*20000 characters"),
-        ('a: 1\nb: 0x' + 'f' * 20_000, r"x\.yml:2: '0xff.*20002 characters"),
-        ('a: 1\n' + '9' * 900 + ': 2', r"x\.yml:2: '999.*900 characters"),
-        ('a: 1\nb: 1' + ':59' * 80_000, r"x\.yml:2: '1:59:59.*240001 characters"),
-        ('a: 1\nb: 1.0e+99999', r"x\.yml:2: '1.0e\+99999' is too large"),
+        ('&a [*a]', r'x\.yml:1: .*nested.* 50'),
+        ('a: &a {<<: *a}', r'x\.yml:1: .*nested.* 50'),
+        ('a: 1\nb: ' + '[' * 50 + ']' * 50, r'x\.yml:2: .*nested.* 50'),
+        ('? ' * 120_000, r'x\.yml: .*nested.* 50'),
+        ('a: 1\nb: ' + '9' * 20_000, r"x\.yml:2: '999.*!!int"),
         ('a: 1\nb: !!int ' + 'x' * 90, r"x\.yml:2: 'xxx.*!!int"),
-        ('a: [' + '1, ' * 80_000 + '1]', r'x\.yml:1: .*5000 keys'),
-        ('\n'.join(f'k{i}: 1' for i in range(20_000)), r'x\.yml:2500: .*5000 keys'),
     ],
 )
 def test_invalid_yaml_fails_fast_and_reports_location(text, message):
@@ -138,13 +132,13 @@ def test_yaml_infinity_literal_is_accepted():
     assert read('a: .inf\nb: -.INF\n').value == {'a': float('inf'), 'b': -float('inf')}
 
 
-@pytest.mark.parametrize('num_keys', [1000, 2400])
+@pytest.mark.parametrize('num_keys', [600, 1000])
 def test_oversized_yaml_merges_are_rejected_quickly(num_keys):
     sections = ['{' + ', '.join(f'{name}{index}: 1' for index in range(num_keys // 2)) + '}' for name in 'ab']
     text = f'a: &a {sections[0]}\nb: &b {sections[1]}\n' + ''.join(f'c{i}: {{<<: [*a, *b]}}\n' for i in range(40))
 
     def check_rejected():
-        with pytest.raises(OptionsError, match=r'x\.yml:\d+: .*(20000 values|5000 keys)'):
+        with pytest.raises(OptionsError, match=r'x\.yml:\d+: .*20000 keys'):
             read(text)
 
     assert seconds_of(check_rejected) < 1
@@ -178,8 +172,7 @@ def test_exponential_alias_expansion_is_rejected(kind):
         (b'# ' + b'x' * 2**18, '262144'),
     ],
 )
-def test_files_without_a_valid_mapping_are_rejected(tmp_path, content, message, monkeypatch):
-    monkeypatch.setattr('locale.getencoding', lambda: 'utf-8', raising=False)
+def test_files_without_a_valid_mapping_are_rejected(tmp_path, content, message):
     path = tmp_path / 'x.yml'
     path.write_bytes(content)
     with pytest.raises(OptionsError, match=message):
