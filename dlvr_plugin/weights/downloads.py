@@ -5,18 +5,16 @@ import socket
 import ssl
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from http.client import HTTPException
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from urllib.parse import urlparse
-from urllib.request import Request, urlopen
 
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import CheckpointError, DataError
-from dlvr_plugin.core.filesystem.regular_files import hash_open, open_regular
+from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.core.platforms import rename
-from dlvr_plugin.core.retries import with_retries
 
 _DOWNLOAD_TIMEOUT = 30.0  # seconds without data before a download fails
 
@@ -55,17 +53,21 @@ def fetch_verified(url: str, sha256: str, path: Path | None = None) -> Path:
 def verify_cached(url: str, sha256: str, path: Path | None = None) -> None:
     """Raise CheckpointError if the file for ``url`` cannot be read, or its SHA-256 does not start with ``sha256``."""
     path = path or cached_path(url)
-    with explaining_bad_cache(url, path), open_regular(path, error=CheckpointError) as file:
-        if not (found := hash_open(file)).startswith(sha256):
+    with explaining_bad_cache(url, path):
+        if not (found := hash_file(path, error=CheckpointError)).startswith(sha256):
             raise CheckpointError(f'SHA-256 mismatch for {path}: got {found}, expected {sha256}.')
 
 
 def download_file(url: str, path: Path, digest: str | None = None) -> None:
-    """Download a file with a timeout and retries, if its SHA-256 starts with ``digest``. Raises torch.hub's errors."""
+    """Download a file with a timeout, if its SHA-256 starts with ``digest``. Raises torch.hub's errors."""
     import torch
 
-    with _socket_timeout(_DOWNLOAD_TIMEOUT):
-        with_retries(lambda: torch.hub.download_url_to_file(url, str(path), digest, progress=sys.stderr.isatty()))
+    before = socket.getdefaulttimeout()
+    socket.setdefaulttimeout(_DOWNLOAD_TIMEOUT)  # torch.hub has no timeout of its own
+    try:
+        torch.hub.download_url_to_file(url, str(path), digest, progress=sys.stderr.isatty())
+    finally:
+        socket.setdefaulttimeout(before)
 
 
 def download_if_missing(url: str, digest: str, path: Path) -> None:
@@ -87,31 +89,17 @@ def download_if_missing(url: str, digest: str, path: Path) -> None:
             if not os.path.lexists(path):
                 rename(staged, path)
     except (OSError, HTTPException, RuntimeError) as error:
-        if isinstance(getattr(error, 'reason', None), ssl.SSLCertVerificationError):
-            raise DataError(
-                f"Failed to download {path.name}, because Python cannot verify the server's certificate ({error}). "
-                'With Python from python.org on macOS, run "Install Certificates.command" in its Applications folder. '
-                "Otherwise, set SSL_CERT_FILE to a file of root certificates, including your proxy's if you use one. "
-                f'You can also download {url} in a browser and copy the file to {path}.'
-            ) from error
-        if isinstance(error, RuntimeError) and _is_web_page(url):
-            raise DataError(
-                f'{url} returned a web page instead of {path.name}. Google Drive does that for up to 24 hours after a '
-                f"file exceeds its download quota. Try again later, or copy the file to {path}. BasicSR's model zoo "
-                '(docs/ModelZoo.md in its repository) also links to a mirror on Baidu.'
-            ) from error
-        # torch.hub reports both a truncated and a different file as a hash mismatch, with a RuntimeError.
-        reason = f'the file is incomplete or was altered: {error}' if isinstance(error, RuntimeError) else error
+        reason, fix = str(error), 'Try again.'
+        if isinstance(error, RuntimeError):  # torch.hub's error for a hash mismatch
+            reason = f'the file is incomplete or was altered: {error}'
+            fix = 'Try again later, because a server such as Google Drive may have reached its daily quota.'
+        elif isinstance(getattr(error, 'reason', None), ssl.SSLCertVerificationError):
+            reason = f"Python cannot verify the server's certificate: {error}"
+            fix = 'On macOS, run "Install Certificates.command". Otherwise, set SSL_CERT_FILE to root certificates.'
         raise DataError(
-            f'Failed to download {path.name} ({reason}). Try again, or download {url} on a machine with internet '
-            f'access and copy the file to {path}.'
+            f'Failed to download {path.name} ({reason}). {fix} You can also download {url} in a browser or on another '
+            f'machine, and copy the file to {path}.'
         ) from error
-
-
-def _is_web_page(url: str) -> bool:
-    with suppress(OSError, HTTPException), urlopen(Request(url, method='HEAD'), timeout=_DOWNLOAD_TIMEOUT) as response:
-        return bool(response.headers.get_content_type() == 'text/html')
-    return False
 
 
 @contextmanager
@@ -124,14 +112,3 @@ def explaining_bad_cache(url: str, path: Path) -> Iterator[None]:
             f'{error} The cached file is corrupt or does not match the official {path.name}. Move or '
             f'delete it to download a new copy from {url}.'
         ) from error
-
-
-@contextmanager
-def _socket_timeout(seconds: float) -> Iterator[None]:
-    """Set a timeout for sockets opened inside the context. By default, torch.hub would wait forever."""
-    before = socket.getdefaulttimeout()
-    socket.setdefaulttimeout(seconds)
-    try:
-        yield
-    finally:
-        socket.setdefaulttimeout(before)

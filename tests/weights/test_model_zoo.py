@@ -118,10 +118,9 @@ def test_finetuning_needs_only_the_name(server):
     torch.testing.assert_close(read_weights(opt['path']['pretrain_network_g']), read_weights('basicvsr-paper'))
 
 
-def test_quota_page_is_not_reported_as_a_corrupt_file(server, monkeypatch):
-    monkeypatch.setattr('dlvr_plugin.core.retries.sleep', lambda seconds: None)
+def test_error_for_a_quota_page_names_the_quota(server):
     server.response = b'HTTP/1.0 200 OK\r\nContent-Type: text/html; charset=utf-8\r\n\r\n<html>Too many users</html>'
-    with pytest.raises(DataError, match='quota.*Baidu'):
+    with pytest.raises(DataError, match='quota'):
         read_weights(BASICVSR)
 
 

@@ -19,10 +19,7 @@ from dlvr_plugin.weights import downloads
 from dlvr_plugin.weights.downloads import cache_folder, cached_path, fetch_verified
 from dlvr_plugin.weights.pretrained import read_published
 from scripts.fetch_published import PUBLISHED
-from tests.benchmarks.scripts import import_script
 from tests.weights.file_server import response_with, serving
-
-clean_photos = import_script('clean_photos')
 
 CONTENT = bytes(range(256)) * 1000
 SHA256 = hashlib.sha256(CONTENT).hexdigest()
@@ -132,35 +129,6 @@ def test_unusable_cache_folder_suggests_torch_home(server, tmp_path):
     (tmp_path / 'hub').touch()
     with pytest.raises(DataError, match='TORCH_HOME'):
         fetch_verified(server.url, SHA256)
-
-
-@pytest.mark.parametrize(
-    ('failure', 'delay'),
-    [
-        (b'HTTP/1.0 429 No\r\nRetry-After: 37\r\n\r\n', 37),
-        (b'HTTP/1.0 429 No\r\nRetry-After: Wed, 21 Oct 2015 07:28:00 GMT\r\n\r\n', 0),
-        (b'HTTP/1.0 503 No\r\nRetry-After: soon\r\n\r\n', 2),
-        (b'', 2),
-        (response_with(b'cut', len(CONTENT)), 2),
-    ],
-)
-@pytest.mark.parametrize('kind', ['weights', 'photograph'])
-def test_temporary_failure_is_retried(server, retry_delays, tmp_path, failure, delay, kind):
-    responses = iter([failure, server.response])
-    server.on_request = lambda: setattr(server, 'response', next(responses))
-    if kind == 'weights':
-        assert fetch_verified(server.url, SHA256).read_bytes() == CONTENT
-    else:
-        assert clean_photos.download(clean_photos.Photo('a.png', SHA256, '', 1, 0), server.url, tmp_path) == CONTENT
-    assert retry_delays == [delay]
-
-
-@pytest.mark.parametrize(('status', 'requests'), [(b'404 No', 1), (b'503 No', 4), (b'429 No\r\nRetry-After: 9999', 1)])
-def test_retries_are_limited(server, status, requests):
-    server.response = b'HTTP/1.0 %b\r\n\r\n' % status
-    with pytest.raises(DataError, match=status[:3].decode()):
-        fetch_verified(server.url, SHA256)
-    assert len(server.requests) == requests
 
 
 def test_published_weights_are_pinned_to_a_commit():
