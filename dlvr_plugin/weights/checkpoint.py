@@ -37,7 +37,8 @@ from dlvr_plugin.weights.model_zoo import (
 )
 from dlvr_plugin.weights.state_dicts import SAFETENSORS, check_weights, name_kind, weights_in
 from dlvr_plugin.weights.unpickling import unpickle
-from dlvr_plugin.weights.zip_archive import ZIP_SIGNATURE, check_archive
+
+_ZIP_SIGNATURE = b'PK\3\4'
 
 
 def checkpoint_bytes(content: Mapping[str, Any]) -> bytes:
@@ -80,8 +81,8 @@ def read_checkpoint(path: str | Path) -> dict[str, Any]:
         metadata under ``description``.
 
     Raises:
-        CheckpointError: The file is missing, unreadable, truncated, not a regular file or too large when uncompressed,
-            or it contains objects other than tensors and plain values.
+        CheckpointError: The file is missing, unreadable, corrupt or not a regular file, or it contains objects other
+            than tensors and plain values.
         DataError: A model cannot be downloaded.
     """
     path = resolve_weights(path)
@@ -133,8 +134,8 @@ def _read_open(file: BinaryIO, path: Path) -> dict[str, Any]:
         file.seek(0)
         if is_legacy(file):
             file = convert_to_zip(file)
-        elif file.read(len(ZIP_SIGNATURE)) == ZIP_SIGNATURE:
-            file = check_archive(file, path)
+        elif file.read(len(_ZIP_SIGNATURE)) == _ZIP_SIGNATURE:
+            file = _checked_archive(file, path)
         else:  # PyTorch would try its own legacy loaders, which executed code before 2.6
             raise zipfile.BadZipFile('unknown format')
         file.seek(0)
@@ -142,6 +143,25 @@ def _read_open(file: BinaryIO, path: Path) -> dict[str, Any]:
     if not isinstance(content, dict):
         raise CheckpointError(f'{path} is not a checkpoint: it contains {name_kind(content)} instead of a dict.')
     return content
+
+
+def _checked_archive(file: BinaryIO, path: Path) -> BinaryIO:
+    """Verify the checksums of a zip archive, which PyTorch ignores, and return it in PyTorch's layout."""
+    with zipfile.ZipFile(file) as archive:
+        if all(member.compress_type == zipfile.ZIP_STORED for member in archive.filelist):
+            archive.filelist = [member for member in archive.filelist if member.CRC]  # 0 if saved without checksums
+            if archive.testzip() is not None:
+                raise zipfile.BadZipFile('checksum mismatch')
+            return file
+        # A zip tool has packed the file again, and may have added folders and metadata.
+        names = [name for name in archive.namelist() if not name.endswith('/') and not name.startswith('__MACOSX/')]
+        root = next((name.removesuffix('data.pkl') for name in names if name.rpartition('/')[2] == 'data.pkl'), None)
+        if root is None:
+            raise CheckpointError(f'{path} is a zip archive, not a checkpoint. Extract the .pth file, and pass that.')
+        with zipfile.ZipFile(repacked := io.BytesIO(), 'w') as plain:
+            for name in (name for name in names if name.startswith(root)):
+                plain.writestr(f'archive/{name.removeprefix(root)}', archive.read(name))
+        return repacked
 
 
 def _read_safetensors(path: Path) -> dict[str, Any]:

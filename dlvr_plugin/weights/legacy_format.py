@@ -18,10 +18,6 @@ from collections import deque
 from pickle import UnpicklingError
 from typing import IO, Any, BinaryIO
 
-from dlvr_plugin.core.errors import CheckpointError
-
-MAX_STORAGES = 100_000  # the largest training states have a few thousand
-
 _MAGIC = b'\x8a\x0a' + 0x1950A86A20F9469CFC6C.to_bytes(10, 'little') + b'.'  # after the two-byte protocol marker
 _BLOCK = 2**20
 _ELEMENT_SIZES = {'torch.storage UntypedStorage': 1} | {
@@ -55,7 +51,6 @@ def convert_to_zip(file: IO[bytes]) -> BinaryIO:
     Raises:
         UnpicklingError: The file does not contain the storages that it declares, or contains a pickled module.
         ValueError: A pickle is malformed or truncated.
-        CheckpointError: There are more than ``MAX_STORAGES`` storages.
     """
     for _ in range(3):
         deque(pickletools.genops(file), maxlen=0)
@@ -97,10 +92,6 @@ def _read_content(file: IO[bytes]) -> tuple[bytes, dict[str, tuple[int, int]]]:
             key, size = _storage_in(list(recent))
             if storages.setdefault(key, size) != size:
                 raise UnpicklingError(f'storage {key} is declared with two sizes')
-            if len(storages) > MAX_STORAGES:
-                raise CheckpointError(
-                    f'The checkpoint has more than {MAX_STORAGES} storages, which is the limit. Split it into parts.'
-                )
             cuts.append(recent[-2][2])
             recent.append((opcode.name, None, position))
         else:

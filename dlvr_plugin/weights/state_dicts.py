@@ -86,15 +86,8 @@ def _find_weight_problem(name: Any, value: Any) -> str | None:
         return f'the name {_shorten(name)} is {name_kind(name)}, not a string'
     if not isinstance(value, Tensor):
         return f'{_shorten(name)} is {name_kind(value)}, not a tensor'
-    for is_unsupported, kind in (
-        (value.is_meta, 'a meta tensor (a shape without data)'),
-        (value.is_nested, 'a nested tensor'),
-        (value.is_quantized, 'a quantized tensor'),
-        (value.layout != torch.strided, 'a sparse tensor'),
-        (value.is_complex(), 'a complex tensor'),
-    ):
-        if is_unsupported:
-            return f'{_shorten(name)} is {kind}, which is not supported'
+    if value.is_meta or value.is_nested or value.is_quantized or value.is_complex() or value.layout != torch.strided:
+        return f'{_shorten(name)} is a meta, nested, quantized, complex or sparse tensor, which is not supported'
     return None
 
 

@@ -2,9 +2,7 @@
 
 import os
 import pickle
-import struct
-import time
-import zlib
+import zipfile
 
 import pytest
 import torch
@@ -51,6 +49,16 @@ def test_malicious_checkpoint_is_rejected(model, tmp_path, monkeypatch, zipped, 
     assert not (tmp_path / 'executed').exists()
     pickle.loads(path.read_bytes())
     assert (tmp_path / 'executed').exists()  # confirms that an unsafe load does run the payload
+
+
+def test_wrong_checksum_in_a_compressed_checkpoint_is_detected(tmp_path):
+    torch.save({'a': torch.ones(3)}, plain := tmp_path / 'plain.pth')
+    with zipfile.ZipFile(plain) as old, zipfile.ZipFile(path := tmp_path / 'net.pth', 'w', zipfile.ZIP_DEFLATED) as new:
+        for name in old.namelist():
+            new.writestr(name, old.read(name))
+        new.getinfo('plain/data/0').CRC ^= 1
+    with pytest.raises(CheckpointError, match='net.pth.*corrupt'):
+        read_checkpoint(path)
 
 
 def test_flipped_bit_in_weights_is_detected(tmp_path):
@@ -186,47 +194,15 @@ def test_checkpoint_truncated_at_any_offset_is_rejected(tmp_path, legacy):
         ({'params': [torch.ones(3)]}, 'net.pth.*params.*state dict.*list'),
         ({'params': {0: torch.ones(3)}}, 'net.pth.*params.* 0 is an int'),
         ({'params': {'a': [1, 2]}}, 'net.pth.*params.* a is a list'),
-        ({'params': {'a': torch.eye(3).to_sparse()}}, 'net.pth.*params.* a is a sparse'),
+        ({'params': {'a': torch.eye(3).to_sparse()}}, 'net.pth.*params.* a is .*sparse'),
         ({'params': {'a': torch.empty(3, device='meta')}}, 'net.pth.*params.* a is a meta'),
-        ({'params': {'a': torch.ones(3, dtype=torch.cfloat)}}, 'net.pth.*params.* a is a complex'),
+        ({'params': {'a': torch.ones(3, dtype=torch.cfloat)}}, 'net.pth.*params.* a is .*complex'),
     ],
 )
 def test_file_without_valid_state_dict_is_rejected(tmp_path, content, message):
     torch.save(content, tmp_path / 'net.pth')
     with pytest.raises(CheckpointError, match=message):
         read_weights(tmp_path / 'net.pth')
-
-
-def write_archive(path, data, num_members, *, shared, compression):
-    """Build a zip archive whose members all contain the same data. If ``shared``, the data is stored only once."""
-    packer = zlib.compressobj(9, zlib.DEFLATED, -15)
-    packed = packer.compress(data) + packer.flush() if compression else data
-    sizes = struct.pack('<3L', zlib.crc32(data), len(packed), len(data))
-    content, directory = b'', b''
-    for index in range(num_members):
-        name, offset = f'archive/data/{index}'.encode(), 0 if shared else len(content)
-        if not content or not shared:
-            content += struct.pack('<4s5H', b'PK\3\4', 20, 0, compression, 0, 0) + sizes
-            content += struct.pack('<2H', len(name), 0) + name + packed
-        directory += struct.pack('<4s6H', b'PK\1\2', 20, 20, 0, compression, 0, 0) + sizes
-        directory += struct.pack('<5H2L', len(name), 0, 0, 0, 0, 0, offset) + name
-    end = struct.pack('<4s4H2LH', b'PK\5\6', 0, 0, num_members, num_members, len(directory), len(content), 0)
-    path.write_bytes(content + directory + end)
-
-
-@pytest.mark.parametrize(
-    ('shared', 'compression', 'message'),
-    [(True, zlib.DEFLATED, 'too large'), (False, zlib.DEFLATED, 'too large'), (True, 0, 'overlaps')],
-)
-def test_zip_bomb_is_rejected_quickly(tmp_path, shared, compression, message):
-    data = bytes(2**26 if compression else 2**18)
-    num_members = 200 if shared else 3
-    write_archive(tmp_path / 'net.pth', data, num_members, shared=shared, compression=compression)
-    assert (tmp_path / 'net.pth').stat().st_size < 2**21
-    start = time.process_time()
-    with pytest.raises(CheckpointError, match=f'net.pth .*{message}'):
-        read_checkpoint(tmp_path / 'net.pth')
-    assert time.process_time() - start < 1
 
 
 def test_checkpoint_with_many_tensors_is_loaded(tmp_path):

@@ -17,7 +17,6 @@ import torch
 from torch import nn
 
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.weights import legacy_format
 from dlvr_plugin.weights.checkpoint import read_checkpoint
 from tests.helpers import Payload, legacy_bytes
 
@@ -183,10 +182,3 @@ def test_huge_declared_sizes_cost_neither_time_nor_memory(read):
     finally:
         tracemalloc.stop()
     assert time.process_time() - start < 2
-
-
-def test_number_of_storages_is_limited(read, monkeypatch):
-    monkeypatch.setattr(legacy_format, 'MAX_STORAGES', 2)
-    assert len(read(legacy_bytes({index: torch.ones(1) for index in range(2)}))) == 2
-    with pytest.raises(CheckpointError, match='more than 2 storages'):
-        read(legacy_bytes({index: torch.ones(1) for index in range(3)}))
