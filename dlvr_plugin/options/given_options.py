@@ -158,7 +158,7 @@ def _value(section: Mapping[str, Any], name: str, option: Option | None) -> Any:
 
 
 def _options_in(state: Mapping[str, Any]) -> dict[str, Any] | None:
-    """Return the options saved in a training state, or None for states from BasicSR or older plugin versions."""
+    """Return the options saved in a training state, or None if it has none, as with BasicSR's states."""
     options = state.get('options')
     return plain(options) if isinstance(options, dict) else None
 

@@ -47,7 +47,7 @@ def with_free_center(network: Mapping[str, Any]) -> dict[str, Any]:
 def description_in(content: Mapping[str, Any], path: str | Path) -> dict[str, Any] | None:
     """Return the architecture metadata of a loaded checkpoint (see ``describe_network``).
 
-    Return None if the checkpoint has no metadata, for example if it was saved by BasicSR or by an older version.
+    Return None if the checkpoint has no metadata, for example if it was saved by BasicSR.
 
     Raises:
         CheckpointError: The metadata has an unsupported format.

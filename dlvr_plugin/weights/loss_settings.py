@@ -5,6 +5,7 @@ from typing import Any
 
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.typed_values import as_yaml
+from dlvr_plugin.stored.options import WHERE_TO_FIND_T
 from dlvr_plugin.stored.states import UNKNOWN_SETTINGS, upgrade_loss_settings
 from dlvr_plugin.weights.held_losses import modules_of, option_of
 
@@ -24,7 +25,7 @@ def loss_settings_of(model: Any) -> dict[str, dict[str, Any]]:
 
 
 def read_loss_settings(model: Any, state: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
-    """Return the settings that a training state records, or that its release implies, by the path of their loss."""
+    """Return the settings of a training state by the path of their loss."""
     return upgrade_loss_settings(state, _holders(model))
 
 
@@ -47,8 +48,8 @@ def keep_loss_settings(model: Any, saved: Mapping[str, Mapping[str, Any]]) -> No
                 )
         if digest and settings.get(_DIGEST, digest) != digest:
             now = 'the bundled T' if holder.has_bundled_t else 'its checkpoint'
-            fix = 'set path to its file. The changelog shows where to get an earlier bundled T'
+            fix = f'its file. {WHERE_TO_FIND_T}' if settings[_DIGEST] else 'the training state.'
             logger.warning(
                 f'{option} continues with another loss network T, because {now} differs from the T that this run has '
-                f'used so far. To keep that T, {fix if settings[_DIGEST] else "set path to the training state"}.'
+                f'used so far. To keep that T, set path to {fix}'
             )
