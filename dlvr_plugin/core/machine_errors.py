@@ -10,31 +10,21 @@ from dlvr_plugin.core.torch_builds import Card, describe_fix, find_cards, fittin
 
 PYTORCH_BUILDS = 'https://pytorch.org/get-started/locally'
 
-_NO_COMPILE = 'or run without --compile and train.compile.'
 # The exception types are private and differ between PyTorch versions, and torch.compile wraps them as text.
 _UNSUPPORTED_GPU = re.compile(
     'no kernel image is available|invalid device function|STATUS_(NOT_SUPPORTED_)?ARCH_MISMATCH'
     '|not compatible with devices with SM'
 )
-_BUILD_TOOLS = {
-    r'No working C\+\+ compiler|Compiler: .* is not found|Failed to find C compiler': (
-        'torch.compile requires a C++ compiler. Install g++ on Linux, the Xcode Command Line Tools on macOS or the '
-        f'Visual Studio Build Tools on Windows, set CXX if the compiler is not on the PATH, {_NO_COMPILE}'
+_CANNOT_COMPILE = (
+    r'No working C\+\+ compiler|Compiler: .* is not found|Failed to find C compiler|OpenMP support not found'
+    r'|Python\.h.{0,4}(No such file|file not found)|Cannot find a working triton|too old to be supported by the triton'
+    r'|(torch\.compile|Dynamo) is not supported on Python'
+)
+_ADVICE = {
+    _CANNOT_COMPILE: (
+        'torch.compile does not work on this machine. Install what it requires (see docs/platforms.md), or run without '
+        '--compile and train.compile.'
     ),
-    r'Python\.h.{0,4}(No such file|file not found)': (
-        f'torch.compile requires the Python headers. Install them (apt install python3-dev), {_NO_COMPILE}'
-    ),
-    'OpenMP support not found': f'torch.compile requires OpenMP. Install it (brew install libomp), {_NO_COMPILE}',
-    'Cannot find a working triton installation': (
-        'torch.compile requires Triton on a GPU. Install the version that matches PyTorch (the package is triton on '
-        f'Linux and triton-windows on Windows), {_NO_COMPILE}'
-    ),
-    'too old to be supported by the triton': f'Triton does not support this GPU. Use a newer GPU, {_NO_COMPILE}',
-    r'(torch\.compile|Dynamo) is not supported on Python': (
-        f'This PyTorch version cannot compile on this Python version. Upgrade PyTorch, {_NO_COMPILE}'
-    ),
-}
-_PROCESSES = {
     'Connection (closed|reset) by peer|remote process exited': (
         'Another process of this run failed or was killed. Fix the error in its output, and resume with --auto_resume.'
     ),
@@ -67,7 +57,7 @@ def explain_machine_error(error: BaseException | None) -> str:
         if isinstance(cause, RuntimeError):
             if problem := explain_unsupported_gpu(cause):
                 return f'{problem} To use the CPU, set the environment variable CUDA_VISIBLE_DEVICES to -1.'
-            for pattern, advice in (_BUILD_TOOLS | _PROCESSES).items():
+            for pattern, advice in _ADVICE.items():
                 if match := re.search(f'({pattern}).*', str(cause)):
                     return f'{advice} PyTorch reported: {shorten(match[0], 200)}'
     return ''

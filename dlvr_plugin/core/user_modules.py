@@ -7,7 +7,6 @@ Modules are specified on the command line (``--import``), in an option file (``i
 import argparse
 import importlib
 import importlib.util
-import inspect
 import logging
 import os
 import re
@@ -23,11 +22,6 @@ from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.names import nearest
 
 ENTRY_POINT_GROUP = 'dlvr_plugin.classes'
-_REGISTRY_WRAPPERS = (
-    'dlvr_plugin.core.registries',
-    'dlvr_plugin.core.wrappers',
-    'dlvr_plugin.basicsr_integration.patches.name_conflicts',
-)
 _MOST_FRAMES = 8  # the maximum number of traceback frames to show
 
 
@@ -136,9 +130,9 @@ def _add_to_path(folder: Path) -> None:
 def _import_error(error: Exception, what: str) -> UserModuleError:
     """Wrap an exception from importing a user module, including the relevant part of its traceback."""
     own = _skip_importing(error.__traceback__)
-    if (taken := _name_taken(error)) is not None:
-        return UserModuleError(f'{what} cannot be imported: {taken}')
     text = ''.join(traceback.format_exception(type(error), error, own, limit=-_MOST_FRAMES)).rstrip()
+    if 'already registered' in str(error):
+        text += '\nRename one of the two classes. In a notebook, restart the kernel after you move a class.'
     return UserModuleError(f'{what} cannot be imported:\n{text}')
 
 
@@ -151,30 +145,3 @@ def _skip_importing(found: TracebackType | None) -> TracebackType | None:
             return found
         found = found.tb_next
     return None
-
-
-def _name_taken(error: Exception) -> str | None:
-    """Return a message with both source locations if the error is a duplicate registration, or None otherwise."""
-    frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
-    if not isinstance(error, AssertionError) or not frames or frames[-1].f_code.co_name != '_do_register':
-        return None
-    registry, name = (frames[-1].f_locals.get(each) for each in ('self', 'name'))
-    known = getattr(registry, '_obj_map', {})
-    if name not in known:
-        return None
-    inside = frames[-1].f_globals['__name__'], *_REGISTRY_WRAPPERS
-    steps = traceback.walk_tb(error.__traceback__)
-    caller, line = [(frame, line) for frame, line in steps if frame.f_globals.get('__name__') not in inside][-1]
-    return (
-        f'the name {name} is already registered at {_place(known[name])}, and '
-        f'{caller.f_code.co_filename}:{line} registers it again. Rename one of the two. In a '
-        'notebook, restart the kernel after you move a class.'
-    )
-
-
-def _place(made: object) -> str:
-    """Return the source location of a class or function as FILE:LINE."""
-    try:
-        return f'{inspect.getsourcefile(made)}:{inspect.getsourcelines(made)[1]}'  # type: ignore[arg-type]
-    except (OSError, TypeError):  # the source file is missing
-        return f'{getattr(made, "__module__", "?")}.{getattr(made, "__name__", made)}'

@@ -78,20 +78,11 @@ def test_import_error_includes_module_traceback(own_classes, monkeypatch, text, 
     assert 'user_modules' not in message
 
 
-def test_duplicate_registration_reports_both_locations(own_classes):  # noqa: F811
+def test_duplicate_registration_reports_the_name_and_the_file(own_classes):  # noqa: F811
     load_user_classes([str(own_classes)])
-    line = 1 + own_classes.read_text().split('\n').index('@ARCH_REGISTRY.register()')
     other = own_classes.with_name('other.py')
     other.write_text(own_classes.read_text())
-    with pytest.raises(UserModuleError) as caught:
-        load_user_classes([str(other)])
-    later = 0 if sys.version_info >= (3, 11) else 1  # Python 3.10 attributes a decorator call to the class line
-    assert all(part in str(caught.value) for part in ('MyNet', f'{own_classes}:{line}', f'{other}:{line + later}'))
-    other.write_text(
-        'from basicsr.utils.registry import ARCH_REGISTRY\n\n\n@ARCH_REGISTRY.register()\nclass EDVR: ...\n'
-    )
-    place = rf'EDVR is already registered.*edvr_arch.py:\d+.*other.py:{4 + later} '
-    with pytest.raises(UserModuleError, match=place):
+    with pytest.raises(UserModuleError, match=r'(?s)other.py", line \d+.*MyNet.*already registered.*Rename'):
         load_user_classes([str(other)])
 
 
