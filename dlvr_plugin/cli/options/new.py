@@ -134,13 +134,11 @@ def run(args: argparse.Namespace) -> None:
         texts, net = _finetune(args, clips)
     else:
         _check_scale(scale, '--scale' if scale == args.scale else 'The scale of the pairs')
-        make = partial(
-            make_texts, args.folder, args.gt, args.lq, name=name, scale=scale, val_clips=args.val_clips, **choices
-        )
+        make = partial(make_texts, clips, scale)
         check_new(texts := make())
         _prepare_data(clips, scale)
         if args.hours is not None:
-            texts = make(size=fit_hours(lambda size: make(size=size), args.hours, project_root()))
+            texts = make(size=fit_hours(make, args.hours, project_root()))
     paths = write_texts(texts)
     write_json_schema(schema)
     steps, saved = list_commands(paths), ''
@@ -167,8 +165,8 @@ def suggest_command(gt: Path, lq: Path | None) -> str:
 
     folder, scale = free_name(Path('my_options'), ''), 4 if lq is None else _scale_of(gt, lq)
     _check_scale(scale)
-    make_texts(folder, gt, lq, name=folder.name, scale=scale)
-    if stored := Clips(folder, folder.name, gt, lq).stored_lq(scale):
+    make_texts(clips := Clips(folder, folder.name, gt, lq), scale)
+    if stored := clips.stored_lq(scale):
         check_ground_truth(gt, stored)
     paired = [] if lq is None else ['--lq', lq, '--scale', scale]
     return format_command('dlvr', 'options', 'new', folder, '--gt', gt, *paired)

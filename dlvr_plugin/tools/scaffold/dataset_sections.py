@@ -239,7 +239,7 @@ def quoted_path(path: Path | None) -> str:
     if path is None:
         return '~'
     text = path.as_posix()
-    # Other characters are escaped, because BasicSR reads option files in the locale's encoding.
+    # Other characters are escaped, because unpatched BasicSR reads option files in the locale's encoding.
     return f"'{text}'" if text.isascii() and text.isprintable() and "'" not in text else _escaped(text)
 
 

@@ -2,13 +2,12 @@
 
 import math
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass
 from importlib.resources import files
 from pathlib import Path
 from string import Template
 
-from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset, TrainingMethod
 from dlvr_plugin.core.filesystem.files import write_atomic
 from dlvr_plugin.data.clips.clip_store import ClipStore
 from dlvr_plugin.runs.checks.loss_options import fitting_ema_decay
@@ -99,22 +98,10 @@ class Size:
         return {name: str(value) for name, value in {**vars(self), **others}.items()}
 
 
-def make_texts(
-    folder: Path,
-    gt: Path,
-    lq: Path | None = None,
-    *,
-    name: str,
-    scale: int = 4,
-    val_clips: Sequence[str] = (),
-    size: Size = Size(),
-    degradation: AnyDegradationType | None = None,
-    preset: RealisticPreset = 'real_esrgan',
-    method: TrainingMethod | None = None,
-) -> dict[Path, str]:
+def make_texts(clips: Clips, scale: int, size: Size = Size()) -> dict[Path, str]:
     """Generate three commented option files: pretraining, fine-tuning with the learned loss, and testing.
 
-    ``scale`` is from 1 to 4. See ``Clips`` for the dataset arguments and for ``method``, which selects the second file.
+    ``scale`` is from 1 to 4. ``clips.method`` selects the second file.
 
     Returns:
         A mapping from path to file contents, in the order in which the files are run.
@@ -123,8 +110,8 @@ def make_texts(
         InvalidValueError: The name or the degradation is invalid.
         DataError: The clips are missing or unusable.
     """
-    clips = Clips(folder, name, gt, lq, val_clips, degradation, preset, method)
-    has_images = ClipStore(gt).has_single_images
+    folder, name, method = clips.folder, clips.name, clips.method
+    has_images = ClipStore(clips.gt).has_single_images
     if has_images:
         network, model, frames, test_frames = _COMPACT, 'SRModel', 1, 1
     elif scale in (1, 4):
