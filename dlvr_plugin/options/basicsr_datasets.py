@@ -8,24 +8,22 @@ from dataclasses import replace
 from functools import partial
 from typing import Annotated, Literal
 
-from dlvr_plugin.core.declarations import ANOTHER_ORDER, FREE, NOT_EMPTY, NOT_NEGATIVE, POSITIVE, FolderName, Range
+from dlvr_plugin.core.declarations import ANOTHER_ORDER, FREE, NOT_EMPTY, NOT_NEGATIVE, FolderName, Range
 from dlvr_plugin.core.registries import DATASET_REGISTRY
-from dlvr_plugin.options.declare import BUILT, TEXT, declared_by, section_of
+from dlvr_plugin.options.declare import BUILT, COUNT, TEXT, declared_by, section_of
 from dlvr_plugin.options.registered import is_of_basicsr, once_a_registry
 from dlvr_plugin.options.sections import Option, Section, Variants, section
 
-_COUNT = Annotated[int, POSITIVE]
-
 _LOADER = {
     'num_worker_per_gpu': Option(Annotated[int, NOT_NEGATIVE], 'number of data loader workers per GPU or process'),
-    'batch_size_per_gpu': Option(_COUNT, 'batch size per GPU or process', on_resume=ANOTHER_ORDER),
+    'batch_size_per_gpu': Option(COUNT, 'batch size per GPU or process', on_resume=ANOTHER_ORDER),
     'dataset_enlarge_ratio': Option(
-        _COUNT, 'number of passes over the dataset per epoch', default=1, on_resume=ANOTHER_ORDER
+        COUNT, 'number of passes over the dataset per epoch', default=1, on_resume=ANOTHER_ORDER
     ),
     'pin_memory': Option(bool, 'whether to load batches into pinned memory; required for prefetch_mode: cuda'),
     'persistent_workers': Option(bool, 'whether to keep the data loader workers alive between epochs'),
     'prefetch_mode': Option(Literal['cpu', 'cuda'] | None, 'device on which batches are prefetched'),
-    'num_prefetch_queue': Option(_COUNT, 'number of batches to prefetch with prefetch_mode: cpu'),
+    'num_prefetch_queue': Option(COUNT, 'number of batches to prefetch with prefetch_mode: cpu'),
 }
 _LOADER = {name: each if each.on_resume else replace(each, on_resume=FREE) for name, each in _LOADER.items()}
 
@@ -61,12 +59,12 @@ _GT = {'dataroot_gt': Option(TEXT, 'folder or LMDB with the ground-truth frames'
 _LQ = {'dataroot_lq': Option(TEXT, 'folder or LMDB with the low-quality frames')}
 _META = {'meta_info_file': Option(TEXT, 'text file that lists the clips to use')}
 _CROP = {
-    'gt_size': Option(_COUNT, 'size of the ground-truth crop in pixels; must be a multiple of the scale'),
+    'gt_size': Option(COUNT, 'size of the ground-truth crop in pixels; must be a multiple of the scale'),
     'use_hflip': Option(bool, 'whether to apply random horizontal flips'),
     'use_rot': Option(bool, 'whether to apply random vertical flips and transpositions'),
 }
-_NUM_FRAME = {'num_frame': Option(_COUNT, 'number of frames per sample')}
-_INTERVALS = {'interval_list': Option(Annotated[list[_COUNT], NOT_EMPTY], 'frame intervals to sample from')}
+_NUM_FRAME = {'num_frame': Option(COUNT, 'number of frames per sample')}
+_INTERVALS = {'interval_list': Option(Annotated[list[COUNT], NOT_EMPTY], 'frame intervals to sample from')}
 _REVERSE = {'random_reverse': Option(bool, 'whether to randomly reverse the frame order')}
 _NORMALIZE = {
     'mean': Option(list[float] | None, 'per-channel mean for normalization'),
@@ -93,7 +91,7 @@ _TEST_CLIPS = {
     **_META,
     'io_backend': _TEST_BACKEND,
     'cache_data': Option(bool, 'whether to cache all frames in memory', is_required=True),
-    'num_frame': Option(_COUNT, 'number of input frames for the network', is_required=True),
+    'num_frame': Option(COUNT, 'number of input frames for the network', is_required=True),
     'padding': Option(
         Literal['replicate', 'reflection', 'reflection_circle', 'circle'],
         'padding mode for frames beyond the start or end of a clip',

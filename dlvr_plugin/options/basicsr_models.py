@@ -16,10 +16,10 @@ from dataclasses import dataclass, field
 from typing import Annotated, Any
 
 from dlvr_plugin.core.basicsr_api import from_basicsr, source_of
-from dlvr_plugin.core.declarations import NOT_NEGATIVE, POSITIVE, Range
+from dlvr_plugin.core.declarations import NOT_NEGATIVE, Range
 from dlvr_plugin.core.registries import MODEL_REGISTRY
 from dlvr_plugin.core.syntax import without_comments
-from dlvr_plugin.options.declare import declared_by, section_of
+from dlvr_plugin.options.declare import COUNT, declared_by, section_of
 from dlvr_plugin.options.registered import losses, once_a_registry, optimizers, schedulers
 from dlvr_plugin.options.sections import Option, section
 
@@ -33,7 +33,7 @@ VideoGANModel = from_basicsr('models.video_gan_model', 'VideoGANModel')
 VideoRecurrentGANModel = from_basicsr('models.video_recurrent_gan_model', 'VideoRecurrentGANModel')
 VideoRecurrentModel = from_basicsr('models.video_recurrent_model', 'VideoRecurrentModel')
 
-_COUNT, _COUNT_OR_0 = Annotated[int, POSITIVE], Annotated[int, NOT_NEGATIVE]
+_COUNT_OR_0 = Annotated[int, NOT_NEGATIVE]
 _FACTOR = Annotated[float, NOT_NEGATIVE]
 _DECAY = Annotated[float, Range(minimum=0, below=1)]
 
@@ -61,10 +61,10 @@ def models() -> dict[type[Any], ModelOptions]:
         'perceptual_opt': section(loss, 'perceptual loss', or_nothing=True),
     }
     edvr = {
-        'tsa_iter': Option(_COUNT | None, 'number of initial iterations that train only the TSA module'),
+        'tsa_iter': Option(COUNT | None, 'number of initial iterations that train only the TSA module'),
         'dcn_lr_mul': Option(_FACTOR, 'learning rate multiplier for the deformable convolutions', default=1),
     }
-    flow = Option(_COUNT | None, 'number of initial iterations during which the flow network is frozen')
+    flow = Option(COUNT | None, 'number of initial iterations during which the flow network is frozen')
     recurrent = {
         'fix_flow': flow,
         'flow_lr_mul': Option(_FACTOR, 'learning rate multiplier for the flow network', default=1),
@@ -72,7 +72,7 @@ def models() -> dict[type[Any], ModelOptions]:
     discriminator = {
         'optim_d': section(optimizers(), 'discriminator optimizer', is_required=True),
         'gan_opt': section(loss, 'adversarial loss', is_required=True),
-        'net_d_iters': Option(_COUNT, 'number of discriminator updates per generator update', default=1),
+        'net_d_iters': Option(COUNT, 'number of discriminator updates per generator update', default=1),
         'net_d_init_iters': Option(_COUNT_OR_0, 'initial iterations that train only the discriminator', default=0),
     }
     gan = {**generator, **discriminator, 'ldl_opt': section(loss, 'LDL artifact loss', or_nothing=True)}

@@ -15,6 +15,7 @@ from typing import Annotated, Any, Union, get_args, get_origin
 
 from dlvr_plugin.core.declarations import (
     NOT_EMPTY,
+    POSITIVE,
     Built,
     FieldsOf,
     Length,
@@ -27,6 +28,7 @@ from dlvr_plugin.core.typed_values import list_of
 from dlvr_plugin.options.sections import NOT_DECLARED, Option, Section, Variants
 
 TEXT = Annotated[str, NOT_EMPTY]
+COUNT = Annotated[int, POSITIVE]
 
 _ANY_TEXT = Annotated[str, Length(0)]
 

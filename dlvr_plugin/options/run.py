@@ -5,18 +5,17 @@ from dataclasses import replace
 from typing import Annotated, Any, Literal
 
 from dlvr_plugin.core.choices import GeneratorType
-from dlvr_plugin.core.declarations import ANOTHER_ORDER, FREE, NOT_NEGATIVE, POSITIVE, FolderName, OnResume, Range
+from dlvr_plugin.core.declarations import ANOTHER_ORDER, FREE, NOT_NEGATIVE, FolderName, OnResume, Range
 from dlvr_plugin.core.registries import MODEL_REGISTRY
 from dlvr_plugin.options.basicsr_datasets import datasets
 from dlvr_plugin.options.basicsr_models import ModelOptions, declared_of, models, options_of
-from dlvr_plugin.options.declare import TEXT, section_of
+from dlvr_plugin.options.declare import COUNT, TEXT, section_of
 from dlvr_plugin.options.registered import is_of_basicsr, metrics, networks, once_a_registry
 from dlvr_plugin.options.run_options import RunOptions
 from dlvr_plugin.options.sections import Option, Section, Variants, section
 from dlvr_plugin.options.validation_options import ValidationOptions
 
 _NETWORKS = {'g': 'generator G', 'd': 'discriminator', 't': 'loss network T'}
-_COUNT = Annotated[int, POSITIVE]
 # Top-level keys from older option files that BasicSR no longer uses.
 _NO_LONGER_READ = ('suffix', 'crop_border', 'save_img', 'gpu_ids', 'set_CUDA_VISIBLE_DEVICES')
 _OTHER_MODEL = OnResume('refused', 'the training state belongs to a different model')
@@ -68,7 +67,7 @@ def _top_level(name: str, model: ModelOptions, is_train: bool) -> Section:
             _NUM_GPU, 'number of GPUs; 0 uses the CPU, auto uses all GPUs', is_required=True, on_resume=ANOTHER_ORDER
         ),
         'scale': Option(
-            _COUNT, 'upscaling factor from low-quality to ground-truth frames', default=1, on_resume=_OTHER_SCALE
+            COUNT, 'upscaling factor from low-quality to ground-truth frames', default=1, on_resume=_OTHER_SCALE
         ),
         'manual_seed': Option(_SEED | None, 'random seed; ~ picks one at random', on_resume=_OTHER_SEED),
         'find_unused_parameters': Option(bool, 'whether DDP searches for parameters that receive no gradient'),
@@ -211,7 +210,7 @@ def _val(name: str, model: ModelOptions, is_train: bool) -> Section:
     each = Section({}, {r'.+': section(metrics(), 'settings for one metric; the key is used as its name in the logs')})
     return Section(
         {
-            'val_freq': Option(_COUNT, 'validation interval in iterations', is_required=is_train),
+            'val_freq': Option(COUNT, 'validation interval in iterations', is_required=is_train),
             'save_img': Option(bool, 'whether to save restored frames', is_required=True),
             'suffix': Option(FolderName | None, 'file name suffix for saved frames; ~ uses the run name'),
             'metrics': section(each, 'metrics to compute', or_nothing=True),
@@ -233,8 +232,8 @@ def _logger() -> Section:
     )
     return Section(
         {
-            'print_freq': Option(_COUNT, 'logging interval in iterations', is_required=True),
-            'save_checkpoint_freq': Option(_COUNT, 'checkpoint interval in iterations', is_required=True),
+            'print_freq': Option(COUNT, 'logging interval in iterations', is_required=True),
+            'save_checkpoint_freq': Option(COUNT, 'checkpoint interval in iterations', is_required=True),
             'use_tb_logger': Option(bool, 'whether to write TensorBoard logs', is_required=True),
             'wandb': section(wandb, 'Weights & Biases logging settings', or_nothing=True),
             'keep_last': section_of(RunOptions).options['keep_last'],
