@@ -12,8 +12,8 @@ from typing import Any
 
 import torch
 import torch.distributed as dist
-from basicsr.utils import get_root_logger
 
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.workers import STOP_SIGNALS, protect_resource_tracker
 
 
@@ -45,7 +45,7 @@ class StopRequest:
             raise KeyboardInterrupt
         self._signal = self._signal or number
         _tolerate_closed_output()
-        get_root_logger().warning(
+        get_logger().warning(
             f'Received {signal.Signals(number).name}: {self._what_follows}. Press Ctrl-C again to exit immediately.'
         )
 
