@@ -4,8 +4,8 @@ import re
 from collections.abc import Callable, Collection, Mapping
 from typing import Any
 
-_MARKER = re.compile(r'(?:module\.)?pcd_align\.L1_dcnpack\.')
-_RENAMED: tuple[tuple[str, str | Callable[[re.Match[str]], str]], ...] = (
+_FIRST_MARKER = re.compile(r'(?:module\.)?pcd_align\.L1_dcnpack\.')
+_FIRST_NAMES: tuple[tuple[str, str | Callable[[re.Match[str]], str]], ...] = (
     (r'^module\.', ''),
     (r'^pre_deblur\.', 'predeblur.'),
     (r'(?<=^predeblur\.)conv_first_1', 'conv_first'),
@@ -44,11 +44,11 @@ def from_first_edvr(content: Mapping[str, Any], wanted: Collection[str] = ()) ->
     if not _has_first_names(latest):
         return None
     given = {name.removeprefix('module.') for name in latest}
-    if wanted and len(given.intersection(wanted)) >= len({*map(_basicsr_name, given)}.intersection(wanted)):
+    if wanted and len(given.intersection(wanted)) >= len({*map(_from_first_name, given)}.intersection(wanted)):
         return None
     states = {'params': latest, 'params_ema': content.get('params_ema')}
     return {
-        key: {_basicsr_name(name): value for name, value in state.items()}
+        key: {_from_first_name(name): value for name, value in state.items()}
         for key, state in states.items()
         if _has_first_names(state)
     }
@@ -56,10 +56,10 @@ def from_first_edvr(content: Mapping[str, Any], wanted: Collection[str] = ()) ->
 
 def _has_first_names(state: Any) -> bool:
     is_named = isinstance(state, Mapping) and all(isinstance(name, str) for name in state)
-    return is_named and any(map(_MARKER.match, state))
+    return is_named and any(map(_FIRST_MARKER.match, state))
 
 
-def _basicsr_name(name: str) -> str:
-    for pattern, replacement in _RENAMED:
+def _from_first_name(name: str) -> str:
+    for pattern, replacement in _FIRST_NAMES:
         name = re.sub(pattern, replacement, name)
     return name
