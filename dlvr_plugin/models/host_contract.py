@@ -2,15 +2,22 @@
 
 A host model must call ``self.cri_perceptual(output, gt)`` in ``optimize_parameters``. It may skip iterations or call it
 several times per iteration.
+
+Shapes: B is the batch size, T the number of frames in a clip, S the number of restored frames and C the number of
+channels. Output frames are H x W.
 """
 
 import inspect
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
 from typing import Any, Protocol, runtime_checkable
 
+import torch
 from torch import Tensor
 
-from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.errors import InvalidValueError, UserError
+from dlvr_plugin.core.names import shorten
+from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.models.host_models import PLAIN_HOSTS, GeneratorType, as_loss
 
 PATIENCE = 3
@@ -121,3 +128,94 @@ class PerceptualCalls:
             f'{self.host}.optimize_parameters. If the model enables the loss later in training, set its '
             f'first_perceptual_iter attribute. {as_loss(self.host)}'
         )
+
+
+def check_paired(model: Any, data: dict[str, Any]) -> None:
+    """Raise InvalidValueError if a training batch is missing ``lq`` or ``gt``."""
+    if missing := [name for name in ('lq', 'gt') if model.is_train and name not in data]:
+        raise InvalidValueError(
+            f'Samples from datasets.train are missing {" and ".join(missing)} (found {", ".join(data)}). '
+            f'{model.opt["model_type"]} with host_model {model.perceptual_calls.host} requires lq and gt. Use a '
+            'paired dataset such as ClipDataset.'
+        )
+
+
+@contextmanager
+def explaining_batch(model: Any, data: dict[str, Any]) -> Iterator[None]:
+    """Raise InvalidValueError if the host model's ``feed_data`` expects or creates another clip layout."""
+    try:
+        yield
+    except (ValueError, RuntimeError, IndexError) as error:
+        if not model.is_train or model.perceptual_calls.seen or isinstance(error, UserError) or is_out_of_memory(error):
+            raise
+        raise InvalidValueError(
+            f'host_model: {model.perceptual_calls.host}.feed_data fails with "{shorten(str(error), 200)}" on lq '
+            f'{tuple(data["lq"].shape)} and gt {tuple(data["gt"].shape)}. {_advise_on_type(model)}'
+        ) from error
+    gt = vars(model).get('gt')
+    if model.is_train and torch.is_tensor(gt) and gt.dim() == 5 and gt.shape[2] != model.window.gt.shape[-3]:
+        raise InvalidValueError(
+            f'host_model: {model.perceptual_calls.host}.feed_data changes gt from {tuple(model.window.gt.shape)} to '
+            f'{tuple(gt.shape)}, but the loss network requires clips (B, T, C, H, W). Rearrange the clips inside '
+            'network_g, or use the model as model_type with LearnedPerceptualLoss and time_dim: 2.'
+        )
+
+
+def frames_of(model: Any, output: Any, shape: torch.Size) -> Tensor:
+    """Extract the restored frames from G's output and reshape them to the ground-truth shape (B, S, C, H, W)."""
+    if not torch.is_tensor(output) and isinstance(model, PicksOutput):
+        output = model.pick_output(output)
+    frames = _find_frames(output, shape)
+    if len(frames) == 1:
+        return frames[0]
+    raise InvalidValueError(describe_wrong_output(model, output))
+
+
+def describe_wrong_output(model: Any, output: Any) -> str:
+    """Return the error message for an output of G that does not contain exactly one set of restored frames."""
+    fix = 'Use a custom host model whose pick_output(output) method returns the frames. See docs/own_code.md.'
+    if torch.is_tensor(output):
+        fix = f'It must return frames with the shape of gt. {_advise_on_type(model)}'
+    return (
+        f'network_g ({model.opt["network_g"]["type"]}) and host_model: {model.perceptual_calls.host} turn lq '
+        f'{tuple(model.lq.shape)} into {_describe(output)}, but gt has the shape {tuple(model.gt.shape)}. {fix}'
+    )
+
+
+def _advise_on_type(model: Any) -> str:
+    choices = ', '.join(f'{kind} (as for {host})' for kind, host in PLAIN_HOSTS.items())
+    return (
+        f'These are the shapes for generator_type: {model.generator_type}. If network_g or the host model requires '
+        f'others, set generator_type to one of {choices}.'
+    )
+
+
+def _find_frames(output: Any, shape: torch.Size) -> list[Tensor]:
+    """Return the tensors in a generator's output that match the shape of the ground truth.
+
+    Args:
+        output: A tensor, or tensors nested in tuples, lists and dicts. Frames may be folded into the batch dimension,
+            as (B*S, C, H, W).
+        shape: Shape of the ground truth, (B, S, C, H, W).
+
+    Returns:
+        The matching tensors, reshaped to ``shape``. The output is unambiguous if there is exactly one.
+    """
+    if torch.is_tensor(output):
+        is_batch = output.dim() == 4 or (output.dim() == 5 and output.shape[0] == shape[0])
+        fits = is_batch and output.shape[-3:] == shape[-3:] and output.numel() == shape.numel()
+        return [output.reshape(shape)] if fits else []
+    values = output.values() if isinstance(output, Mapping) else output
+    if not isinstance(output, (Mapping, tuple, list)):
+        return []
+    return [frames for value in values for frames in _find_frames(value, shape)]
+
+
+def _describe(output: Any) -> str:
+    """Describe the type and tensor shapes of a generator's output for an error message."""
+    if torch.is_tensor(output):
+        return f'a tensor {tuple(output.shape)}'
+    values = list(output.values()) if isinstance(output, Mapping) else output
+    if isinstance(values, (tuple, list)):
+        return f'a {type(output).__name__} of {len(values)} ({", ".join(_describe(value) for value in values)})'
+    return f'a {type(output).__name__}'

@@ -11,11 +11,10 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.losses import CombinedLoss, RelationMatchingLoss, SequenceLoss, add_up
 from dlvr_plugin.method.recipes.bundled_t import is_bundled, narrowed
 from dlvr_plugin.models.delayed_schedules import DelayedSchedules, replaced
-from dlvr_plugin.models.host_contract import PerceptualCalls
+from dlvr_plugin.models.host_contract import PerceptualCalls, check_paired, explaining_batch
 from dlvr_plugin.models.host_models import find_generator_type, find_host_model, host_models
 from dlvr_plugin.models.loss_network_options import LossNetworkOptions, LossNetworkTrainOptions, check_norm
 from dlvr_plugin.models.model_windows import store_window
-from dlvr_plugin.models.step_failures import check_paired, explaining_batch
 from dlvr_plugin.models.windows import Window
 from dlvr_plugin.weights.checkpoint import load_weights, read_weights
 from dlvr_plugin.weights.state_dicts import check_weights
@@ -70,7 +69,6 @@ class HostWithLossNetwork(DelayedSchedules):
     def init_training_settings(self) -> None:
         """Build T, run the host model's setup, and install ``learn_from_t`` as the perceptual loss."""
         self.said_no_window = False
-        self.has_fitted = False  # whether a step has succeeded, which shows that G's output is compatible
         self.generator_losses: dict[str, Tensor] = {}
         self.sequence_losses = []
         self.t_is_due = False  # whether T has gradients to apply

@@ -14,10 +14,9 @@ from dlvr_plugin.archs import JointPass
 from dlvr_plugin.core.versions import autocast_disabled
 from dlvr_plugin.losses import SequenceLoss, shift_at_random
 from dlvr_plugin.method.paper.joint_step import joint_step
-from dlvr_plugin.models.host_contract import bind_step
+from dlvr_plugin.models.host_contract import bind_step, frames_of
 from dlvr_plugin.models.host_with_loss_network import HostWithLossNetwork
 from dlvr_plugin.models.model_windows import follow_augmentation
-from dlvr_plugin.models.step_failures import explaining_step, frames_of
 
 
 class LossNetworkModel(HostWithLossNetwork):
@@ -59,13 +58,12 @@ class LossNetworkModel(HostWithLossNetwork):
         self.generator_losses, self.sequence_losses, self.log_dict, self.t_is_due = {}, [], {}, False
 
         self.optimizer_t.zero_grad()
-        with explaining_step(self):
-            if self.generator_iter < 1:
-                self._train_only_t()
-            else:
-                # The host model runs G, adds its pixel loss to the result of learn_from_t, and steps G's optimizer.
-                update_g(self.generator_iter)
-                self.perceptual_calls.check(self, self.generator_iter)
+        if self.generator_iter < 1:
+            self._train_only_t()
+        else:
+            # The host model runs G, adds its pixel loss to the result of learn_from_t, and steps G's optimizer.
+            update_g(self.generator_iter)
+            self.perceptual_calls.check(self, self.generator_iter)
         if self.t_is_due:
             self.optimizer_t.step()
 

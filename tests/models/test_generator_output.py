@@ -5,6 +5,7 @@ import torch
 from basicsr.models import build_model
 
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.runs.checks.step_watch import watch_first_steps
 from dlvr_plugin.runs.training.precision import Precision
 from tests.models.conftest import sample
 from tests.models.host_classes import options_over, own_hosts  # noqa: F401
@@ -12,7 +13,13 @@ from tests.models.host_classes import options_over, own_hosts  # noqa: F401
 
 def build(host_model, **options):
     torch.manual_seed(0)
-    return build_model(options_over(host_model, **options))
+    return watched(build_model(options_over(host_model, **options)))
+
+
+def watched(model):
+    model.opt['train'].setdefault('total_iter', 0)
+    watch_first_steps(model, is_strict=False)
+    return model
 
 
 def train(model, data, iterations=2):
@@ -60,12 +67,12 @@ def test_pretraining_accepts_flattened_generator_output():
     ('host_model', 'network_g', 'generator_type', 'message'),
     [
         ('SRModel', 'NetOfTwo', None, r'list of 2 .*\(2, 3, 32, 32\).*pick_output'),
-        ('VideoBaseModel', 'WrongSizeNet', None, r'\(2, 3, 16, 16\).*gt .*\(2, 3, 32, 32\)'),
-        ('SRModel', 'TinyImageNet', 'sliding_window', r'fails.*generator_type: image'),
-        ('SRModel', 'TinyWindowNet', None, r'fails.*generator_type: sliding_window'),
-        ('SRModel', 'TinyRecurrentNet', None, r'generator_type is image.*generator_type: recurrent'),
-        ('VideoBaseModel', 'TinyRecurrentNet', None, r'tensor \(2, 3, 3, 32, 32\).*generator_type: recurrent'),
-        ('VideoRecurrentModel', 'TinyWindowNet', None, r'tensor \(2, 3, 32, 32\).*generator_type: sliding_window'),
+        ('VideoBaseModel', 'WrongSizeNet', None, r'16x16.*32x32'),
+        ('SRModel', 'TinyImageNet', 'sliding_window', r'lq \(2, 3, 3, 16, 16\).*generator_type: sliding_window'),
+        ('SRModel', 'TinyWindowNet', None, r'lq \(2, 3, 16, 16\).*generator_type: image'),
+        ('SRModel', 'TinyRecurrentNet', None, r'lq \(2, 3, 16, 16\).*generator_type: image'),
+        ('VideoBaseModel', 'TinyRecurrentNet', None, r'tensor \(2, 3, 3, 32, 32\).*generator_type: sliding_window'),
+        ('VideoRecurrentModel', 'TinyWindowNet', None, r'tensor \(2, 3, 32, 32\).*generator_type: recurrent'),
     ],
 )
 def test_incompatible_generator_is_rejected_before_any_update(
@@ -73,12 +80,14 @@ def test_incompatible_generator_is_rejected_before_any_update(
 ):
     opt = options_over(host_model, network_g=network_g, train={'init_t_iters': init_t_iters})
     opt['generator_type'] = generator_type
-    model = build_model(opt)
+    model, calls = watched(build_model(opt)), []
+    model.net_g.register_forward_pre_hook(lambda *_: calls.append(True))
     before = weights(model)
     model.feed_data(sample())
-    with pytest.raises(InvalidValueError, match=rf'network_g \({network_g}\) .*{message}'):
+    with pytest.raises(InvalidValueError, match=rf'network_g.*{message}'):
         model.optimize_parameters(1)
     assert all(map(torch.equal, before, weights(model)))
+    assert len(calls) == 1  # a custom network is only observed
 
 
 def test_unsupported_flattened_output_is_rejected():

@@ -76,7 +76,9 @@ def test_unusable_step_signature_is_reported(build, host, args, fix):
 
 
 def test_host_model_that_expects_whole_clips_gets_advice(build):
-    with pytest.raises(InvalidValueError, match=r'UnpackingClips.feed_data .*generator_type: recurrent'):
+    with pytest.raises(
+        InvalidValueError, match=r'UnpackingClips.feed_data .*generator_type: sliding_window.*recurrent'
+    ):
         build(UnpackingClips, 'VideoRecurrentModel').feed_data(sample())
     build(UnpackingClips, 'VideoRecurrentModel', generator_type='recurrent').feed_data(sample())
 

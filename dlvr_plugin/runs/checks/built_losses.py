@@ -50,7 +50,7 @@ def _find_causes(train: Mapping[str, Any], error: str) -> Iterator[str]:
 def reject_misplaced_losses(opt: Mapping[str, Any], model: Any) -> None:
     """Raise InvalidValueError if one of the plugin's losses is certain to be ignored, or to fail in its section.
 
-    Only known code is certain never to build a loss later. ``run_checks.loss_use`` reports the other unused losses.
+    Only known code is certain never to build a loss later. ``loss_use`` reports the other unused losses.
     """
     if problem := next(find_loop_arguments(opt), None):
         raise InvalidValueError(f'{dotted(problem.key)} {problem.message}')

@@ -1,6 +1,6 @@
-"""Explains why one of BasicSR's own validation loops cannot process a dataset.
+"""Explains why a validation loop cannot process a dataset, before the first validation or when it has failed.
 
-Each model class has its own loop, which accepts only one kind of sample: images, windows or whole clips.
+Each of BasicSR's model classes has its own loop, which accepts only one kind of sample: images, windows or whole clips.
 """
 
 import inspect
@@ -13,19 +13,45 @@ import numpy as np
 
 from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.known_code import is_known_code
+from dlvr_plugin.core.random_state import random_states_kept
 from dlvr_plugin.core.registries import METRIC_REGISTRY
 from dlvr_plugin.options.problems import dotted
-from dlvr_plugin.runs.checks.network_fit import trusted_spec
+from dlvr_plugin.runs.checks.network_fit import describe_output, explain_by_spec, trusted_spec
 from dlvr_plugin.runs.checks.option_values import check_types
+from dlvr_plugin.runs.checks.pairs import NUM_FRAMES, isolated, read_short_sample
+from dlvr_plugin.runs.evaluation.own_loops import has_stock_loop
 from dlvr_plugin.runs.evaluation.validation_frames import has_whole_clips
 
 _LOOPS = {'clips': 'VideoRecurrentModel', 'windows': 'VideoBaseModel', 'images': 'SRModel'}
 _DATASETS = {'clips': 'VideoRecurrentTestDataset', 'windows': 'VideoTestDataset', 'images': 'PairedImageDataset'}
 _NAMES = {'clips': 'whole clips', 'windows': 'windows of frames', 'images': 'single images'}
 _KINDS_OF_NETWORKS = {'clip': 'clips', 'window': 'windows', 'frame': 'images'}
+_PLAIN_TESTS = ('SRModel.test', 'VideoRecurrentModel.test')  # others may pad the frames, as SwinIRModel does
 
 
-def explain_loop(model: Any, section: str, dataset: Any) -> str | None:
+def find_misfit(model: Any, section: str, dataset: Any, *, is_padded: bool) -> str | None:
+    """Return why a known model cannot validate on the first sample of a known dataset, without running the model."""
+    if not (is_known_code(model) and is_known_code(dataset) and has_stock_loop(type(model))):
+        return None
+    opt, spec, dataset = model.opt, trusted_spec(model.opt), isolated(dataset)
+    with random_states_kept():
+        if (conflict := not is_padded and _explain_loop(model, section, dataset)) or spec is None:
+            return conflict or None
+        sample = read_short_sample(dataset, 0, max(NUM_FRAMES, spec.min_frames))
+    lq, gt, size = sample['lq'][None], sample.get('gt'), sample['lq'].shape[-2:]
+    if problem := spec.takes != 'frame' and lq.dim() == 5 and explain_by_spec(opt, section, lq.shape):
+        return problem
+    if not is_padded and model.test.__qualname__ in _PLAIN_TESTS and any(each != spec.padded(each) for each in size):
+        return (
+            f'datasets.{section}: network_g requires a height and width that are a multiple of {spec.multiple} and at '
+            f'least {spec.padded(1)}, got {size[0]}x{size[1]}. Crop the frames, or use type: ClipTestDataset.'
+        )
+    if gt is None or not (spec.scale and opt['val'].get('metrics')):
+        return None
+    return describe_output(opt, section, lq.shape, (gt.shape[-3], *(spec.scale * each for each in size)), gt.shape)
+
+
+def _explain_loop(model: Any, section: str, dataset: Any) -> str | None:
     """Return why the loop of a known model fails on ``datasets.SECTION``, or None. ``dataset`` is a known copy."""
     opt, val, loop = model.opt, model.opt['val'], _kind_of_loop(model)
     if missing := next((key for key in ('save_img', *['metrics'] * (loop != 'images')) if key not in val), None):

@@ -1,9 +1,8 @@
-"""Explains why a generator does not fit a sample, from its ``ArchSpec`` or from the error of a real call.
+"""Explains why a generator does not fit a sample, from its ``ArchSpec`` or from the shape of its output.
 
 Shapes: inputs are frames (B, C, h, w) or clips (B, T, C, h, w). Outputs and ground truth have the size H x W.
 """
 
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from copy import deepcopy
@@ -45,37 +44,20 @@ def explain_by_spec(opt: Mapping[str, Any], section: str, shape: Sequence[int]) 
     """Return the conflict between the generator's spec and an input of ``datasets.SECTION``, or None."""
     if (spec := trusted_spec(opt)) is None:
         return None
-    if spec.takes == 'window' and len(shape) == 5 and spec.num_frame not in (None, shape[1]):
-        return _describe_length(opt, section, spec.num_frame or 0, shape[1])
+    data = value_at(opt, ('datasets', section)) or {}
+    if spec.takes == 'window' and len(shape) == 5 and data.get('num_frame', 0) == spec.num_frame != shape[1]:
+        return (
+            f'datasets.{section}.type: {data.get("type")} returns {shape[1]} frames although its num_frame is '
+            f'{spec.num_frame}. Set network_g.num_frame to {shape[1]}, or use another dataset.'
+        )
     try:
         if section == 'train':
             spec.check_sample(shape, opt.get('scale'))
         elif len(shape) == 5:
             spec.check_frames(shape, f'datasets.{section}.num_frame')
     except InvalidValueError as error:
-        return f'{error}{_advise_on_edvr(opt, scale=opt.get("scale"))}'
+        return f'{error}{advise_on_network(opt, scale=opt.get("scale"))}'
     return None
-
-
-def explain_failure(opt: Mapping[str, Any], section: str, shape: Sequence[int], error: str) -> str | None:
-    """Return the conflict that the generator's error for an input of ``datasets.SECTION`` shows, or None."""
-    name, (*time, channels) = f'network_g ({opt["network_g"].get("type")})', shape[1:-2]
-    found = re.search(r'to have (\d+) channels, but got (\d+)', error)  # from a convolution
-    wanted, got = map(int, found.groups()) if found else (0, 0)
-    if got == channels:
-        return (
-            f'{name} takes {wanted} channel(s), but datasets.{section} returns {channels} channels. Set its input '
-            f'channels, such as network_g.num_in_ch, to {channels}, or use a dataset with {wanted}.'
-        )
-    if time and got == time[0] * channels and wanted % channels == 0:  # it stacks the frames as channels
-        return _describe_length(opt, section, wanted // channels, time[0])
-    if not time and 'unpack (expected 5, got 4)' in error:
-        return (
-            f'datasets.{section} returns single frames, but {name} takes clips. Use a video dataset, such as '
-            f'{"ClipDataset" if section == "train" else "ClipTestDataset"} with a num_frame above 1.'
-        )
-    advice = _advise_on_edvr(opt)
-    return f'{name} cannot run with these options.{advice}' if advice else None
 
 
 def describe_output(
@@ -90,38 +72,20 @@ def describe_output(
     if tuple(output[-2:]) == tuple(gt[-2:]):
         return None
     sizes = ['x'.join(map(str, each[-2:])) for each in (lq, output, gt)]
-    found = (
-        f'network_g turns inputs of {sizes[0]} pixels (h x w) into {sizes[1]}, but the ground truth of '
-        f'datasets.{section} has {sizes[2]}.'
-    )
-    scale, of_network = round(gt[-1] / lq[-1]), round(output[-1] / lq[-1])
-    if scale == of_network and section == 'train':
-        return f'{found} Set datasets.train.gt_size to a multiple of {scale}.'
-    if scale == of_network:
-        return f'{found} Crop dataroot_gt to {scale} times the size of dataroot_lq, or use type: ClipTestDataset.'
-    if scale == opt.get('scale') and value_at(opt, ('datasets', section, 'type')) == 'PairedImageDataset':
-        return (
-            f'{found} That dataset crops its ground truth by scale. Set scale and network_g to the scale of the data.'
-        )
+    cropped = 'datasets.train.gt_size' if section == 'train' else 'the size of the ground truth'
     return (
-        f'{found} Set scale and network_g to the scale of the data, which is {gt[-1] / lq[-1]:.3g}, or check '
-        f'dataroot_lq and dataroot_gt.{_advise_on_edvr(opt, scale=scale)}'
+        f'network_g turns inputs of {sizes[0]} pixels (h x w) into {sizes[1]}, but the ground truth of '
+        f'datasets.{section} has {sizes[2]}. Check that scale ({opt.get("scale")}) and network_g fit dataroot_lq and '
+        f'dataroot_gt, and that {cropped} is a multiple of the scale.'
+        f'{advise_on_network(opt, scale=round(gt[-1] / lq[-1]))}'
     )
 
 
-def _describe_length(opt: Mapping[str, Any], section: str, wanted: int, got: int) -> str:
-    data, name = value_at(opt, ('datasets', section)) or {}, opt['network_g'].get('type')
-    if data.get('num_frame') == wanted:
-        return (
-            f'datasets.{section}.type: {data.get("type")} returns {got} frames although its num_frame is {wanted}, but '
-            f'network_g ({name}) takes {wanted}. Set network_g.num_frame to {got}, or use another dataset.'
-        )
-    return f'datasets.{section}.num_frame must be {wanted} to match the window length of network_g ({name}), got {got}.'
-
-
-def _advise_on_edvr(opt: Mapping[str, Any], *, scale: int | None = None) -> str:
-    """Return the fix for the combinations that BasicSR's EDVR accepts in its constructor, but cannot run."""
+def advise_on_network(opt: Mapping[str, Any], *, scale: int | None = None) -> str:
+    """Return the fix for the options that BasicSR's EDVR and SwinIR accept in their constructors, but cannot run."""
     network = opt['network_g']
+    if network.get('type') == 'SwinIR' and network.get('use_checkpoint') and opt['is_train'] and trusted_spec(opt):
+        return " network_g.use_checkpoint must be false, because BasicSR's SwinIR fails with it. Reduce the batch."
     if network.get('type') != 'EDVR' or trusted_spec(opt) is None:
         return ''
     if network.get('hr_in') and not network.get('with_predeblur'):

@@ -10,11 +10,10 @@
    (``loaded_tensors``). Just before that, BasicSR's scripts report options without effect, with
    ``warn_of_wrong_arguments`` (``script_arguments``), ``warn_of_drowned_losses`` (``loss_options``) and
    ``reject_misplaced_losses`` (``built_losses``).
-4. The first step. ``check_start`` then takes a trial step (``trial_step``) or watches the real one (``step_watch``,
-   ``step_errors``), and tries the first validation frame (``validation_errors``, ``loop_fit``, ``network_fit``). Last,
-   it compares the starting model's output with the data (``first_mismatch``, ``starting_point``, ``pairs``,
-   ``shifts``). During the first steps, ``LossUse`` reports unused losses (``loss_use``, ``loss_sections``,
-   ``loss_advice``).
+4. The first step. ``check_start`` then takes a trial step (``trial_step``) or watches the real one (``step_watch``),
+   and tries the first validation frame. One handler explains a failure of either (``step_errors``). Last,
+   ``check_start`` compares the starting model's output with the data (``first_mismatch``, ``starting_point``). During
+   the first steps, ``LossUse`` reports unused losses (``loss_use``).
 
 The manual calls ``check_start`` "the start check". It changes no weight, random state or sample order, and rejects only
 a run that has failed or has loaded no tensor. It calls only known code (see ``is_known_code``), and only observes the
@@ -38,15 +37,15 @@ from dlvr_plugin.runs.checks.built_losses import reject_misplaced_losses
 from dlvr_plugin.runs.checks.dataset_layout import build_checked_dataset
 from dlvr_plugin.runs.checks.first_mismatch import Pairs, compare_with_data, find_option_mismatch
 from dlvr_plugin.runs.checks.loaded_tensors import describe_partial_loads
+from dlvr_plugin.runs.checks.loop_fit import find_misfit
+from dlvr_plugin.runs.checks.loss_fit import report_broadcasts
 from dlvr_plugin.runs.checks.loss_options import warn_of_drowned_losses
 from dlvr_plugin.runs.checks.loss_use import LossUse
 from dlvr_plugin.runs.checks.option_values import check_options, find_warnings
 from dlvr_plugin.runs.checks.script_arguments import check_training_file, warn_of_wrong_arguments
 from dlvr_plugin.runs.checks.script_datasets import build_explained_dataset
 from dlvr_plugin.runs.checks.skipping import skipped_on_error
-from dlvr_plugin.runs.checks.step_errors import report_broadcasts
-from dlvr_plugin.runs.checks.step_watch import watch_first_steps
-from dlvr_plugin.runs.checks.validation_errors import explaining_validation, find_misfit, validate_and_explain
+from dlvr_plugin.runs.checks.step_watch import explaining_validation, validate_and_explain, watch_first_steps
 from dlvr_plugin.runs.evaluation.validation import try_validation
 
 __all__ = [  # noqa: RUF022  in the order of the stages

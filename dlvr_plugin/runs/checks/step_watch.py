@@ -1,5 +1,8 @@
-"""Watches the first training steps of a model, until one has succeeded that computes the generator's losses."""
+"""Puts the first training steps and the validations of a model under the handler in ``step_errors``."""
 
+import os
+from collections.abc import Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Any
 
 import torch
@@ -10,12 +13,15 @@ from dlvr_plugin.core.random_state import random_states_kept
 from dlvr_plugin.core.registries import LOSS_REGISTRY
 from dlvr_plugin.core.wrappers import Function, wrap
 from dlvr_plugin.losses.target_windows import is_window_of
-from dlvr_plugin.runs.checks.step_errors import explain_shapes, explaining_step_errors
+from dlvr_plugin.options.set_names import repeats_earlier_set
+from dlvr_plugin.runs.checks.loss_fit import explain_shapes, recording_losses
+from dlvr_plugin.runs.checks.step_errors import explaining_failure
+from dlvr_plugin.runs.evaluation.validation import repeat_start_warning
 from dlvr_plugin.weights.held_losses import learned_losses_of
 
 
 def watch_first_steps(model: Any, *, is_strict: bool) -> None:
-    """Wrap ``optimize_parameters`` to explain its errors.
+    """Wrap ``optimize_parameters`` to explain its errors, until a step has computed the generator's losses.
 
     With ``is_strict``, also reject a known model's step that broadcasts one ground-truth frame over a clip.
     """
@@ -25,7 +31,7 @@ def watch_first_steps(model: Any, *, is_strict: bool) -> None:
         nonlocal has_succeeded, is_first
         if has_succeeded:
             return step(*args, **kwargs)
-        with explaining_step_errors(model) as losses:
+        with recording_losses(model) as losses, explaining_failure(model, results=losses):
             result = step(*args, **kwargs)
             has_succeeded = bool(losses.keys() - {'gan_opt'})
             if is_first and is_known and not has_succeeded:
@@ -55,3 +61,37 @@ def _try_later_losses(model: Any) -> None:
                 result = loss(model.output, model.gt)
                 if name == 'perceptual_loss':
                     _, _ = result  # as BasicSR's step does
+
+
+def explaining_validation(
+    model: Any, loaders: Mapping[str, Any], loader: Any, *, is_padded: bool
+) -> AbstractContextManager[None]:
+    """Return the handler for a validation on one of ``loaders``. The plugin's loop ``is_padded``."""
+    for section, each in loaders.items():
+        if each is loader:
+            return explaining_failure(model, section, dataset=getattr(loader, 'dataset', None), is_padded=is_padded)
+    return nullcontext()
+
+
+@contextmanager
+def _saving_apart(opt: Mapping[str, Any], dataset: Any) -> Iterator[None]:
+    """Give a set its own folder if it would replace another's images, because SRModel omits its name in training."""
+    name, paths = str(getattr(dataset, 'opt', {}).get('name')), opt['path']
+    if not (opt['is_train'] and repeats_earlier_set(opt['datasets'], name) and (root := paths.get('visualization'))):
+        yield
+        return
+    paths['visualization'] = os.path.join(root, name)
+    try:
+        yield
+    finally:
+        paths['visualization'] = root
+
+
+def validate_and_explain(model: Any, loaders: Mapping[str, Any], run: Function, /, *args: Any, **kwargs: Any) -> Any:
+    """Run a model's own ``validation`` method, explain its errors, and repeat the warnings of the start check."""
+    loader = args[0] if args else kwargs.get('dataloader')
+    dataset = getattr(loader, 'dataset', None)
+    with explaining_validation(model, loaders, loader, is_padded=False), _saving_apart(model.opt, dataset):
+        result = run(*args, **kwargs)
+    repeat_start_warning(model)
+    return result

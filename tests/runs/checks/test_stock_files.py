@@ -88,7 +88,7 @@ def custom_classes(tmp_path):
         ('stock test', CLIPS | RECURRENT | {'val.center_frame_only': True}, 'val.center_frame_only must be false'),
         ('stock test', IMAGE_NET | {'model_type': 'EDVRModel', 'datasets.test': IMAGES}, 'Set model_type: SRModel.'),
         ('stock test', IMAGE_NET | {'datasets.test': {**IMAGES, 'type': 'SingleImageDataset'}}, 'no ground truth'),
-        ('stock test', IMAGE_NET | {'datasets.test': IMAGES, 'scale': 2}, 'crops its ground truth by scale'),
+        ('stock test', IMAGE_NET | {'datasets.test': IMAGES, 'scale': 2}, 'Check that scale (2)'),
         ('stock test', CLIPS | {'datasets.test.cache_data': False}, 'datasets.test.'),
         ('stock test', {'datasets.test.padding': 'reflect'}, 'datasets.test.padding'),
         ('stock test', {'val.metrics.psnr.crop_border': REMOVED}, 'val.metrics.psnr.crop_border'),
