@@ -1,4 +1,14 @@
-"""Connects ``runs.training.safeguards`` to the calls that BasicSR's unmodified training loop makes."""
+"""Connects ``runs.training.safeguards`` to the calls that BasicSR's unmodified training loop makes.
+
+``attach`` replaces the model's methods on the instance. In each iteration, the loop therefore calls:
+
+1. ``update_learning_rate``, which is ``_start_iteration``: it may stop or validate, and then seeds the iteration.
+2. ``feed_data`` and ``optimize_parameters``, each of which runs the model's own method within ``_step``.
+3. When they are due, ``get_current_log``, ``save`` and ``validation``, which are ``_get_log``, ``_save`` and
+   ``_validate``.
+
+A custom model may also call these methods itself, so each adapter first checks whether the call is the loop's.
+"""
 
 import inspect
 from collections.abc import Callable, Iterator
@@ -34,7 +44,6 @@ class GuardedTraining:
         self._opt, self._options, self._given, self._resources = opt, options, given, resources
         self._tb_logger = self._batch = None
         self._is_stepping = False
-        self._step = resources.enter_context(ExitStack())
 
     @property
     def adapters(self) -> dict[str, Callable[..., Any]]:
@@ -84,7 +93,8 @@ class GuardedTraining:
         model.get_current_log = wrap(model.get_current_log, self._get_log)
         model.resume_training = wrap(model.resume_training, self._resume)
         model.update_learning_rate = wrap(model.update_learning_rate, self._start_iteration)
-        model.optimize_parameters = wrap(model.optimize_parameters, self._optimize)
+        model.feed_data = wrap(model.feed_data, self._feed)
+        model.optimize_parameters = wrap(model.optimize_parameters, self._step)
 
     def _resume(self, resume: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         if self._state is None or not any(each is self._state for each in (*args, *kwargs.values())):
@@ -124,16 +134,22 @@ class GuardedTraining:
             self._validate(loader, self._position.current_iter, self._tb_logger, self._opt['val']['save_img'])
         self._guards.start_iteration([self._batch])
         result = update_learning_rate(*args, **kwargs)
-        self._step.enter_context(self._guards.stepping())  # the loop calls feed_data next, which may also sample
+        self._guards.start_batch()
         return result
 
-    def _optimize(self, optimize_parameters: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
-        if self._is_stepping:  # the model repeats its step
-            return optimize_parameters(*args, **kwargs)
+    def _feed(self, feed_data: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        """Guard a training batch, whose augmentation may sample random numbers. Validations also call this method."""
+        if self._batch is not None and any(each is self._batch for each in (*args, *kwargs.values())):
+            return self._step(feed_data, *args, **kwargs)
+        return feed_data(*args, **kwargs)
+
+    def _step(self, method: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        if self._is_stepping:  # the model repeats a part of its step
+            return method(*args, **kwargs)
         self._is_stepping = True
         try:
-            with self._reporting_stops(), self._step:
-                return optimize_parameters(*args, **kwargs)
+            with self._reporting_stops(), self._guards.stepping():
+                return method(*args, **kwargs)
         finally:
             self._is_stepping = False
 

@@ -151,7 +151,8 @@ class TrainingLoop:
             self.position.current_iter, warmup_iter=self.opt['train'].get('warmup_iter', -1)
         )
         for index, batch in enumerate(own_batches):
-            with self.guards.stepping(index):
+            self.guards.start_batch(index)
+            with self.guards.stepping():
                 self.model.feed_data(batch)
                 self.model.optimize_parameters(self.position.current_iter)
         self.progress.end_iteration()

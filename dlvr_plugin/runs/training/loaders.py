@@ -9,7 +9,7 @@ import os
 import signal
 import sys
 from collections.abc import Callable, Generator, Iterator, Mapping
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, cast
@@ -23,7 +23,7 @@ from torch.utils.data import DataLoader, Dataset, Sampler
 
 from dlvr_plugin.core.errors import InvalidValueError, UserError, message_of
 from dlvr_plugin.core.machine_errors import explain_machine_error
-from dlvr_plugin.core.random_state import cpu_states_kept, mix_seeds, seed_cpu, seed_everything, shared_draws
+from dlvr_plugin.core.random_state import cpu_states_kept, mix_seeds, seed_cpu, seed_everything
 from dlvr_plugin.core.workers import STOP_SIGNALS, describe_dead_worker, ignore_stop_signals, protect_resource_tracker
 from dlvr_plugin.data.clip_frames import disable_clip_caches
 from dlvr_plugin.options.error_context import naming_sections
@@ -140,17 +140,17 @@ class DataOrder:
         return {'world_size': self.world_size, 'accum_iter': self.accum_iter, 'batch_size': self.batch_size}
 
 
-def random_numbers_of(order: DataOrder, current_iter: int, index: int) -> AbstractContextManager[None]:
+def seed_batch(order: DataOrder, current_iter: int, index: int) -> torch.Generator:
     """Seed the random number generators for one batch.
 
     The seed depends on the iteration and the global batch index, but not on the number of processes.
 
     Returns:
-        A context manager that makes ``shared_generator`` produce the same sequence for every batch in the iteration.
+        The generator for ``sharing``, which produces the same sequence for every batch in the iteration.
     """
     numbers = order.seed, order.variant, current_iter
     seed_everything(*numbers, order.batch_in_iteration(index), _ITERATION)
-    return shared_draws(*numbers, 0, _ITERATION)
+    return torch.Generator().manual_seed(mix_seeds(*numbers, 0, _ITERATION))
 
 
 class ResumableSampler(Sampler[Place]):

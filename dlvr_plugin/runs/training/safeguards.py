@@ -8,14 +8,16 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, nullcontext, suppress
 from typing import Any, TypeVar
 
+import torch
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import CheckpointError, DataError, DivergenceError, StopRequested
+from dlvr_plugin.core.shared_generator import sharing
 from dlvr_plugin.core.stop_request import StopRequest
 from dlvr_plugin.options.given_options import changed_keys
 from dlvr_plugin.options.run_options import RunOptions
 from dlvr_plugin.runs.training.determinism import OperatorWatch
-from dlvr_plugin.runs.training.loaders import DataOrder, describe_loader_error, random_numbers_of
+from dlvr_plugin.runs.training.loaders import DataOrder, describe_loader_error, seed_batch
 from dlvr_plugin.runs.training.loss_log import log_learning_rates, loss_values
 from dlvr_plugin.runs.training.optimizer_setups import describe_optimizers, name_tensors, plain
 from dlvr_plugin.runs.training.optimizer_states import with_new_options
@@ -62,6 +64,7 @@ class Safeguards:
         self.tb_logger: Any = None
         self._save_model, self._balance, self._phase = model.save, BalanceMonitor(), ''
         self._sample_names: list[Any] = []
+        self._index, self._shared = 0, torch.Generator()  # of the current batch
         self._setups, self._tensor_names = describe_optimizers(model), dict[Any, str]()
         name_tensors(model, self._tensor_names)
         check_unused_parameters(model, position.current_iter, options.total_iter)
@@ -165,11 +168,14 @@ class Safeguards:
             self._balance = BalanceMonitor()  # the accuracies of the previous phase must not count
         self._phase = phase
 
+    def start_batch(self, index: int = 0) -> None:
+        """Seed the random numbers for one batch of an iteration. ``index`` counts the accumulated batches from 0."""
+        self._index, self._shared = index, seed_batch(self.order, self.position.current_iter, index)
+
     @contextmanager
-    def stepping(self, index: int = 0) -> Iterator[None]:
-        """Seed and guard the model's ``feed_data`` and ``optimize_parameters`` for one batch of an iteration."""
-        seeded = random_numbers_of(self.order, self.position.current_iter, index)
-        with seeded, self.naming_operators(), self.updates.batch(index):
+    def stepping(self) -> Iterator[None]:
+        """Guard the model's ``feed_data`` and ``optimize_parameters`` on the current batch, together or one by one."""
+        with sharing(self._shared), self.naming_operators(), self.updates.batch(self._index):
             yield
 
     def describe_divergence(self, error: DivergenceError) -> str:
