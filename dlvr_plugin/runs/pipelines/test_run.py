@@ -6,21 +6,19 @@ from pathlib import Path
 from typing import Any
 
 import torch
-from basicsr.data import build_dataloader
 from basicsr.models import build_model
-from basicsr.utils import get_root_logger, get_time_str
+from basicsr.utils import get_time_str
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem.run_folder import RunFolder
 from dlvr_plugin.core.log import log_start, set_up_log, shows_next_steps
 from dlvr_plugin.core.run_devices import describe_devices, requesting_gpus
 from dlvr_plugin.core.stop_request import StopRequest
-from dlvr_plugin.data.clip_frames import disable_clip_caches
 from dlvr_plugin.options.error_context import Refuses, naming_sections
-from dlvr_plugin.options.set_names import name_apart
-from dlvr_plugin.runs.checks.stages import Pairs, build_checked_dataset, check_start
+from dlvr_plugin.runs.checks.stages import Pairs, check_start
 from dlvr_plugin.runs.evaluation.validation import validate
 from dlvr_plugin.runs.evaluation.validation_metrics import load_metrics
+from dlvr_plugin.runs.training.loaders import build_val_loaders
 
 Suggest = Callable[[dict[str, Any], dict[str, Any], Path], str]
 
@@ -68,24 +66,11 @@ def prepare_test(opt: dict[str, Any], given: Refuses, pairs: Pairs = 'known') ->
         load_metrics(opt['val'])  # load these first, because their weights may have to be downloaded
     if not opt['datasets']:
         raise InvalidValueError('datasets is empty. Add at least one dataset to test.')
-    disable_clip_caches(opt)
-    loaders = {}
-    for phase, options in sorted(opt['datasets'].items()):
-        with naming_sections(given, 'datasets', phase):
-            loaders[phase] = _build_loader(opt, options)
-            name_apart(loaders[phase].dataset, phase, opt['datasets'])
+    loaders = build_val_loaders(opt, given)
     with naming_sections(given):
         model = build_model(opt)
     check_start(model, loaders, pairs=pairs, naming=partial(naming_sections, given))
     return model, list(loaders.values())
-
-
-def _build_loader(opt: dict[str, Any], options: dict[str, Any]) -> Any:
-    dataset = build_checked_dataset(options)
-    get_root_logger().info(f'{options["name"]}: {len(dataset)} samples')
-    return build_dataloader(
-        dataset, options, num_gpu=opt['num_gpu'], dist=opt['dist'], sampler=None, seed=opt['manual_seed']
-    )
 
 
 test.__test__ = False  # type: ignore[attr-defined]  # keeps pytest from collecting this function

@@ -26,11 +26,10 @@ from dlvr_plugin.core.machine_errors import explain_machine_error
 from dlvr_plugin.core.random_state import cpu_states_kept, mix_seeds, seed_cpu, seed_everything
 from dlvr_plugin.core.workers import STOP_SIGNALS, describe_dead_worker, ignore_stop_signals, protect_resource_tracker
 from dlvr_plugin.data.clip_frames import disable_clip_caches
-from dlvr_plugin.options.error_context import naming_sections
+from dlvr_plugin.options.error_context import Refuses, naming_sections
 from dlvr_plugin.options.set_names import name_apart
 from dlvr_plugin.runs.checks.sample_errors import read_sample
 from dlvr_plugin.runs.checks.stages import build_checked_dataset
-from dlvr_plugin.runs.training.protocols import GivenOptions
 
 Place = tuple[int, int]  # epoch, index in the enlarged dataset
 
@@ -197,15 +196,15 @@ class SeededDataset(Dataset):
             return read_sample(self.dataset, index % self.order.num_samples)
 
 
-def build_val_loaders(opt: Mapping[str, Any], given: GivenOptions) -> dict[str, DataLoader]:
-    """Build a data loader for each validation dataset, keyed by phase name in option file order."""
+def build_val_loaders(opt: Mapping[str, Any], given: Refuses) -> dict[str, DataLoader]:
+    """Build the loaders of the validation sets in option file order, or of all sets of a test, sorted by their keys."""
     disable_clip_caches(opt)
-    loaders = {}
-    for phase, dataset in opt['datasets'].items():
-        if phase.split('_')[0] == 'val':
-            with naming_sections(given, 'datasets', phase):
-                name_apart(built := build_checked_dataset(dataset), phase, opt['datasets'])
-                loaders[phase] = _build_loader(opt, built, dataset)
+    datasets, loaders = opt['datasets'], {}
+    for phase in [each for each in datasets if each.split('_')[0] == 'val'] if opt['is_train'] else sorted(datasets):
+        with naming_sections(given, 'datasets', phase):
+            name_apart(built := build_checked_dataset(datasets[phase]), phase, datasets)
+            get_root_logger().info(f'{datasets[phase]["name"]}: {len(built)} samples')
+            loaders[phase] = _build_loader(opt, built, datasets[phase])
     return loaders
 
 
