@@ -4,7 +4,6 @@ PyTorch's own rendezvous accepts any process that knows the address and the port
 """
 
 import errno
-import logging
 import os
 import re
 import socket
@@ -118,7 +117,10 @@ def _connect(address: str, port: int, step: str) -> dist.Store:
 
 
 def _wait_for_port(address: str, port: int) -> None:
-    """Wait long while the node refuses the connection, because its task may be late, but not while it is silent."""
+    """Wait long while the node refuses the connection, because its task may be late, but not while it is silent.
+
+    The timeout of ``TCPStore`` cannot tell these cases apart, so a firewall would block the job for the whole limit.
+    """
     start = answered = time.monotonic()
     while errors := _connection_errors(address, port):
         if any(error.errno == errno.ECONNREFUSED for error in errors):
@@ -155,24 +157,19 @@ def _connection_errors(address: str, port: int) -> list[OSError]:
 
 
 def _wait_for_tasks(store: dist.Store, world_size: int) -> None:
-    start, is_reported = time.monotonic(), False
-    missing = list(range(world_size))
-    while missing := [rank for rank in missing if not store.check([f'task {rank}'])]:
-        waited = time.monotonic() - start
-        if waited > _WRONG_SECONDS:
-            tasks = f'{len(missing)} of {world_size} tasks, such as task {missing[0]}, have not started'
-            # sbatch sets the same variables as srun, except for the step. Only the wait shows that a job script has
-            # not started the other processes in its own way.
-            if int(os.environ.get('SLURM_STEP_ID', _FIRST_SPECIAL_STEP)) >= _FIRST_SPECIAL_STEP:
-                raise InvalidValueError(
-                    f'--launcher slurm requires srun, but this process is not in a job step, and {tasks}. {_USE_SRUN}'
-                )
-            if waited > _LATE_SECONDS:
-                raise InvalidValueError(f'After {waited:.0f} seconds, {tasks}. Check their output for an error.')
-            if not is_reported:  # the first call of get_root_logger must be left to the script
-                logging.getLogger('basicsr').warning(f'dlvr_plugin: waiting, because {tasks}.')
-            is_reported = True
-        time.sleep(_POLL_SECONDS)
+    # sbatch sets the same variables as srun, except for the step. Only the wait shows that a job script has not
+    # started the other processes in its own way.
+    is_step = int(os.environ.get('SLURM_STEP_ID', _FIRST_SPECIAL_STEP)) < _FIRST_SPECIAL_STEP
+    seconds = _LATE_SECONDS if is_step else _WRONG_SECONDS
+    try:
+        store.wait([f'task {rank}' for rank in range(world_size)], timedelta(seconds=seconds))
+    except RuntimeError as error:
+        problem = f'some of the {world_size} tasks have not started after {seconds:.0f} seconds'
+        raise InvalidValueError(
+            f'In this job step, {problem}. Check their output for an error.'
+            if is_step
+            else f'--launcher slurm requires srun, but this process is not in a job step, and {problem}. {_USE_SRUN}'
+        ) from error
 
 
 def _port_in_use(address: str, port: int) -> InvalidValueError:
