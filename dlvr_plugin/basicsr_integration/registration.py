@@ -173,7 +173,10 @@ def _register_after_imports(finished: str = '') -> None:
 
 
 class _RegisteringSpec(ModuleSpec):
-    """Detects the end of an import that has already begun, for which Python has no public hook."""
+    """Detects the end of an import that has already begun, for which Python has no public hook.
+
+    ``from dlvr_plugin.archs import ...`` imports BasicSR halfway through, and a fork may import the plugin likewise.
+    """
 
     def __setattr__(self, name: str, value: Any) -> None:
         super().__setattr__(name, value)
@@ -183,18 +186,13 @@ class _RegisteringSpec(ModuleSpec):
 
 @cache
 def _warn_of_hidden_fork(folder: Path) -> None:
-    """Warn if a local BasicSR fork, next to the script or in the current folder, is shadowed by another install."""
+    """Warn if an installed BasicSR, which is one of the plugin's requirements, hides the fork that a user runs."""
     used = [Path(each).resolve() for each in getattr(sys.modules.get('basicsr'), '__path__', ())]
     script_folder = Path(getattr(sys.modules['__main__'], '__file__', None) or '.').resolve().parent
-    forks = [each for each in (script_folder, folder.resolve() / 'basicsr') if each.name == 'basicsr' and each.is_dir()]
-    if not used or not forks or forks[0] in used or not any(forks[0].glob('*.py')):
-        return
-    advice = f'set PYTHONPATH={forks[0].parent} or install the fork with pip install -e'
-    if not (forks[0] / '__init__.py').is_file():
-        advice = f'create the empty file {forks[0] / "__init__.py"}, and {advice}'
-    elif b'.version import' in (forks[0] / '__init__.py').read_bytes() and not (forks[0] / 'version.py').exists():
-        advice = f'run pip install --no-deps -e {forks[0].parent}, which also generates its version.py'
-    # Avoid get_root_logger, because its first call determines whether the run gets a log file.
-    logging.getLogger('basicsr').warning(
-        f'dlvr_plugin: {forks[0]} is not used, because BasicSR was imported from {used[0]}. To use your copy, {advice}.'
-    )
+    fork = script_folder if script_folder.name == 'basicsr' else folder.resolve() / 'basicsr'
+    if used and fork not in used and any(fork.glob('*.py')):
+        # Avoid get_root_logger, because its first call determines whether the run gets a log file.
+        logging.getLogger('basicsr').warning(
+            f'dlvr_plugin: {fork} is not used, because BasicSR was imported from {used[0]}. To use your copy, make '
+            f'sure that {fork / "__init__.py"} exists, even if empty, and run pip install --no-deps -e {fork.parent}.'
+        )

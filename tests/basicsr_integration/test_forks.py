@@ -238,4 +238,4 @@ def test_fork_without_registries_reports_an_unused_loss(old_fork, python):
 def test_fresh_checkout_of_basicsr_is_not_sent_to_pythonpath(old_fork, host_log):
     (old_fork / '__init__.py').write_text('from .version import __version__')
     _warn_of_hidden_fork(old_fork.parent)
-    assert 'version.py' in host_log[-1]
+    assert f'pip install --no-deps -e {old_fork.parent}' in host_log[-1]  # which generates version.py
