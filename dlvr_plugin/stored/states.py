@@ -1,7 +1,10 @@
-"""The settings of the losses in training states up to 0.11, which do not record them."""
+"""The entries that training states of earlier releases lack. States that BasicSR saves itself lack them too."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from copy import deepcopy
 from typing import Any
+
+from dlvr_plugin.core.errors import CheckpointError
 
 UNKNOWN_SETTINGS = (
     'If this run has used the loss in version 0.11 or earlier, its defaults were random_shift: 0, flips: false and '
@@ -13,8 +16,69 @@ _DEFAULTS = {'random_shift': 0, 'flips': False}
 _NUM_LAYERS = 4
 
 
+def upgrade_state(state: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a copy of a training state that has all entries of the training loop. None stands for an unknown value."""
+    unknown = dict.fromkeys(('seed', 'division', 'tensor_names'))
+    # A state that does not record its validation counts as validated.
+    return {**unknown, 'rollbacks': 0, 'validated': state['iter'], 'is_spare': False, 'scalers': {}, **state}
+
+
+def upgrade_setups(
+    state: Mapping[str, Any],
+    model: Any,
+    current: list[dict[str, Any]],
+    changed: Collection[str],
+    *,
+    rebuild: Callable[[], list[dict[str, Any]]],
+    resumes_itself: bool,
+) -> list[dict[str, Any]] | None:
+    """Return the ``setups`` entry of a training state, which is inferred for the states up to 0.8.
+
+    Args:
+        state: The training state.
+        model: The newly built model that resumes from it.
+        current: The setups of the model's optimizers.
+        changed: The dotted keys of the options that have changed since the state was saved.
+        rebuild: Returns the setups that the state's options give.
+        resumes_itself: Whether the model has its own ``resume_training``, which may change its optimizers.
+
+    Returns:
+        One setup per optimizer, or None if the saved parameter groups do not fit the model.
+
+    Raises:
+        CheckpointError: If ``train.freeze_g`` has changed, and the saved tensors cannot be identified.
+    """
+    if state.get('setups'):
+        return list(state['setups'])
+    setups = rebuild() if changed else deepcopy(current)
+    parameters = model.get_bare_model(model.net_g).named_parameters() if hasattr(model, 'net_g') else ()
+    generator = [f'net_g.{name}' for name, _ in parameters]
+    for setup, saved in zip(setups, state['optimizers'], strict=True):
+        sizes, names = [len(each['params']) for each in saved['param_groups']], set(setup['names'])
+        has_same_layout = (len(sizes), sum(sizes)) == (len(setup['groups']), len(setup['names']))
+        is_frozen = model.opt['train'].get('freeze_g') or 'train.freeze_g' in changed
+        if not (has_same_layout or is_frozen) and resumes_itself:
+            setup['names'] = None
+        elif sizes == [len(generator)] and names < {*generator}:
+            setup['names'] = generator  # nothing was frozen
+        elif 'train.freeze_g' in changed and names & {*generator} and sum(sizes) != len(generator):
+            raise CheckpointError(
+                f'train.freeze_g has changed, but the state from iteration {state["iter"]} does not name the layers '
+                f'of its optimizer. Restore the value {state["options"]["train"].get("freeze_g")}, or start a '
+                'new run from its weights.'
+            )
+        elif not has_same_layout:
+            if not resumes_itself:
+                return None
+            setup['names'] = None
+    return setups
+
+
 def upgrade_loss_settings(state: Mapping[str, Any], holders: Iterable[tuple[str, Any]]) -> dict[str, dict[str, Any]]:
-    """Return the ``loss_settings`` entry of a training state. ``holders`` has the losses by path, and the model."""
+    """Return the ``loss_settings`` entry of a training state, which is inferred for the states up to 0.11.
+
+    ``holders`` has the losses by path, and the model.
+    """
     if 'loss_settings' in state:
         return dict(state['loss_settings'])
     found: dict[str, dict[str, Any]] = {}

@@ -7,10 +7,10 @@ optimizers are therefore compared with the settings that the saved run was built
 import re
 from collections.abc import Collection, Mapping
 from copy import deepcopy
+from functools import partial
 from typing import Any
 
 import torch
-from torch import nn
 from torch.optim import Optimizer
 
 from dlvr_plugin.core.basicsr_api import get_logger
@@ -28,6 +28,7 @@ from dlvr_plugin.runs.training.optimizer_setups import (
     plain,
 )
 from dlvr_plugin.runs.training.resume import advance_schedules, check_optimizers
+from dlvr_plugin.stored.states import upgrade_setups, upgrade_state
 
 _RATES = {'lr', 'initial_lr'}
 # An optimizer's constructor derives other state from these, such as whether it unscales its own gradients.
@@ -63,7 +64,10 @@ def with_new_options(
     if changed and max(state['options']['train'].get('warmup_iter') or 0, warmup_iter) < steps:
         changed = [key for key in changed if key != 'train.warmup_iter']  # both warm-ups are over
     after = describe_optimizers(model)
-    before = state.get('setups') or _infer_setups(model, state, after, changed or ())
+    rebuild, resumes_itself = partial(_rebuild, model, state, after, changed or ()), _resumes_itself(model)
+    before = upgrade_setups(state, model, after, changed or (), rebuild=rebuild, resumes_itself=resumes_itself)
+    if before is None:
+        raise _mismatch_error()
     optimizers = list(zip(saved, before, after, strict=True))
     settings = [_changed_settings(*each, changed, has_options=bool(state.get('options'))) for each in optimizers]
     if changed == [] and not state.get('options') and (edited := _edited_settings(model, state)):
@@ -83,10 +87,10 @@ def with_new_options(
             old = [each['param_groups'][0]['lr'] for each, keys in zip(saved, settings, strict=True) if 'lr' in keys]
             new = [each.param_groups[0]['lr'] for each in moved]
             get_logger().info(f'The options give the learning rates {new}, which replace the saved {old}.')
-    names = state.get('tensor_names') or [each['names'] for each in before]
+    names = upgrade_state(state)['tensor_names'] or [each['names'] for each in before]
     for index, held in enumerate(names):
         # The model has changed this optimizer during training, and will do so again in resume_training.
-        if held != before[index]['names'] and set(held) != set(after[index]['names']) and _resumes_itself(model):
+        if held != before[index]['names'] and set(held) != set(after[index]['names']) and resumes_itself:
             if before[index]['names'] != after[index]['names']:
                 raise _mismatch_error()
             names = [*names[:index], None, *names[index + 1 :]]
@@ -141,32 +145,6 @@ def _changed_settings(
         return found
     get_logger().info(f'{difference} Using the options.')
     return found | _RATES
-
-
-def _infer_setups(model: Any, state: Mapping[str, Any], current: list[Setup], changed: Collection[str]) -> list[Setup]:
-    """Return the setups of a state that does not record them, such as one that BasicSR has saved."""
-    setups = _rebuild(model, state, current, changed) if changed else deepcopy(current)
-    net = model.get_bare_model(getattr(model, 'net_g', nn.Identity()))
-    generator = [f'net_g.{name}' for name, _ in net.named_parameters()]
-    for setup, saved in zip(setups, state['optimizers'], strict=True):
-        sizes, names = [len(each['params']) for each in saved['param_groups']], set(setup['names'])
-        has_same_layout = (len(sizes), sum(sizes)) == (len(setup['groups']), len(setup['names']))
-        is_frozen = model.opt['train'].get('freeze_g') or 'train.freeze_g' in changed
-        if not (has_same_layout or is_frozen) and _resumes_itself(model):
-            setup['names'] = None
-        elif sizes == [len(generator)] and names < {*generator}:
-            setup['names'] = generator  # nothing was frozen
-        elif 'train.freeze_g' in changed and names & {*generator} and sum(sizes) != len(generator):
-            raise CheckpointError(
-                f'train.freeze_g has changed, but the state from iteration {state["iter"]} does not name the layers '
-                f'of its optimizer. Restore the value {state["options"]["train"].get("freeze_g")}, or start a '
-                'new run from its weights.'
-            )
-        elif not has_same_layout:
-            if not _resumes_itself(model):
-                raise _mismatch_error()
-            setup['names'] = None
-    return setups
 
 
 def _rebuild(model: Any, state: Mapping[str, Any], current: list[Setup], changed: Collection[str]) -> list[Setup]:

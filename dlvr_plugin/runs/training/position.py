@@ -6,6 +6,7 @@ from typing import Any
 
 from dlvr_plugin.runs.training.processes import check_same_start, gather
 from dlvr_plugin.runs.training.protocols import GivenOptions
+from dlvr_plugin.stored.states import upgrade_state
 
 
 @dataclass
@@ -30,15 +31,15 @@ class Position:
     @classmethod
     def from_state(cls, state: dict[str, Any], opt: dict[str, Any], given: GivenOptions) -> 'Position':
         """Restore the progress counters from a saved training state."""
-        folder = Path(opt['path']['training_states'])
+        state, folder = upgrade_state(state), Path(opt['path']['training_states'])
         is_own = Path(opt['path']['resume_state']).resolve().parent == folder.resolve()
+        # A random seed is sampled once per run, not on every resume.
+        keeps_seed = state['seed'] is not None and given.values.get('manual_seed') is None
         return cls(
-            # A random seed is sampled once per run, not on every resume.
-            seed=state['seed'] if 'seed' in state and given.values.get('manual_seed') is None else opt['manual_seed'],
+            seed=state['seed'] if keeps_seed else opt['manual_seed'],
             current_iter=state['iter'],
-            rollbacks=state.get('rollbacks', 0),
+            rollbacks=state['rollbacks'],
             last_saved=state['iter'] if is_own else -1,
-            # A state that does not record its validation counts as validated.
-            last_validated=state.get('validated', state['iter']),
-            spare=state['iter'] if is_own and state.get('is_spare') else 0,
+            last_validated=state['validated'],
+            spare=state['iter'] if is_own and state['is_spare'] else 0,
         )

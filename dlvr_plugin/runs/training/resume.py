@@ -21,6 +21,7 @@ from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.filesystem.files import free_name, write_atomic
 from dlvr_plugin.core.platforms import rename
 from dlvr_plugin.runs.training.protocols import CountsIterations
+from dlvr_plugin.stored.states import upgrade_state
 from dlvr_plugin.weights.training_state import advise_new_run
 
 _DIVISION = ('world_size', 'accum_iter', 'batch_size')
@@ -137,8 +138,7 @@ def _is_basicsr_state(state: Mapping[str, Any]) -> bool:
 
 def _find_problem(state: Mapping[str, Any]) -> str | None:
     entries = {name: state.get(name) for name in ('seed', 'rollbacks')}
-    if 'division' in state:
-        division = state['division']
+    if (division := upgrade_state(state)['division']) is not None:
         if not isinstance(division, dict) or set(division) != set(_DIVISION):
             return f'division must have the keys {", ".join(_DIVISION)}'
         entries.update({f'division.{name}': division[name] for name in _DIVISION})

@@ -27,6 +27,7 @@ from dlvr_plugin.runs.training.processes import any_process, check_unused_parame
 from dlvr_plugin.runs.training.protocols import GivenOptions, HasPhases
 from dlvr_plugin.runs.training.resume import compare_divisions
 from dlvr_plugin.runs.training.updates import BalanceMonitor, GuardedUpdates
+from dlvr_plugin.stored.states import upgrade_state
 from dlvr_plugin.weights.training_state import add_validation, remove_old_states, remove_state
 
 Data = TypeVar('Data')
@@ -75,7 +76,7 @@ class Safeguards:
         if options.amp:
             self.logger.info(f'Training with mixed precision ({options.amp}).')
         for letter, scaler in self.precision.scalers.items():
-            if state and letter in state.get('scalers', {}):
+            if state and letter in upgrade_state(state)['scalers']:
                 scaler.load_state_dict(state['scalers'][letter])
         self.updates = GuardedUpdates(
             model,
@@ -125,7 +126,8 @@ class Safeguards:
                 'Cannot check for changed options, because the training state does not record them. Using the current '
                 f'options of {self.model.opt["name"]} from iteration {state["iter"] + 1} onward.'
             )
-        for line in filter(None, (*(changes or ()), compare_divisions(state.get('division'), self.order.division))):
+        layout = compare_divisions(upgrade_state(state)['division'], self.order.division)
+        for line in filter(None, (*(changes or ()), layout)):
             self.logger.info(line)
         changed = None if changes is None else changed_keys(state, self.given.values)
         if 'train.freeze_norm_g' in (changed or ()) and self.model.opt['train'].get('freeze_norm_g') is None:
