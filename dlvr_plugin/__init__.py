@@ -2,7 +2,8 @@
 
 The classes that option files name are registered from these folders:
 
-- ``archs``: the loss network T (``LossNetT`` in ``loss_net_t_arch.py``), and generators that BasicSR lacks.
+- ``archs``: the loss network T (``LossNetT``, implemented in ``method/paper/loss_network.py``), and generators that
+  BasicSR lacks.
 - ``losses``: the paper's three losses (``content_matching_loss.py``, ``relation_matching_loss.py`` and
   ``huber_loss.py``), and other losses to mix into any model.
 - ``models``: ``DiscriminativeSpaceModel`` (``discriminative_space_model.py``), which trains a generator and T.
@@ -18,6 +19,8 @@ These folders support training and test runs:
 - ``basicsr_integration``: the registration, the optional import hook, and the patches for BasicSR and its scripts.
 - ``options``: the reader and the schema of option files.
 - ``runs``: the checks, the safeguards and the validation of a run, and the loops of ``dlvr train`` and ``dlvr test``.
+  A validation calls the model's ``test`` method through ``runs/evaluation``. ``runs/inference`` loads and pads a bare
+  generator, which ``tools/engine`` runs over the videos of ``dlvr restore``.
 - ``weights``, ``ops`` and ``core``: checkpoints, operators and utilities.
 
 BasicSR's scripts do not import these:

@@ -1,4 +1,13 @@
-"""Adds the loss network T to a BasicSR model: its construction, data, log and checkpoints, but not the step."""
+"""Adds the loss network T to a BasicSR model: its construction, data, log and checkpoints, but not the step.
+
+The class that runs has no source file, because ``__new__`` creates it from the option ``host_model``. With
+``host_model: EDVRModel``, ``DiscriminativeSpaceModelOverEDVRModel`` looks up its methods in this order::
+
+    DiscriminativeSpaceModel, LossNetworkModel, HostWithLossNetwork, DelayedSchedules,
+    EDVRModel, VideoBaseModel, SRModel, BaseModel
+
+A ``super()`` call in the first row therefore ends in the host model, in the second row.
+"""
 
 from typing import Any, ClassVar
 
@@ -74,6 +83,10 @@ class HostWithLossNetwork(DelayedSchedules):
         self.t_is_due = False  # whether T has gradients to apply
         self._build_net_t()
         super().init_training_settings()
+        # The host model's step calls cri_perceptual(output, gt), which is the only place where it hands over G's
+        # output. Unlike a normal loss, learn_from_t therefore also runs T's backward pass, on a detached copy of that
+        # output, so that T runs only once. The returned loss carries G's precomputed gradient, which the host model's
+        # backward() passes on to G. T's optimizer steps afterward, in LossNetworkModel.optimize_parameters.
         self.perceptual_loss, self.cri_perceptual = self.cri_perceptual, self.learn_from_t
         if not self.has_pixel_loss:
             self.cri_pix = None

@@ -1,6 +1,8 @@
 """Wraps ``parse_options``, which BasicSR's scripts call at startup, to hand the run to the ``scripts`` package.
 
-Programs that merely import BasicSR therefore get no bug fixes and keep their behavior.
+BasicSR's ``train.py`` has no call that names the plugin, so this wrapper is the way in. It passes the script's stack
+frame to ``start_run``, which needs the script's source and globals. Programs that merely import BasicSR never reach
+it, so they get no bug fixes and keep their behavior.
 """
 
 import atexit

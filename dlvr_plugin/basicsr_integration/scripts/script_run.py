@@ -2,6 +2,13 @@
 
 Argument parsing, output paths and the start check are always patched in. The data order, the validation loop and the
 safeguards are only added if the option file uses the plugin.
+
+``start_run`` runs inside the script's call of ``parse_options``. It replaces names such as ``build_model`` in the
+script's globals, so the script's next calls lead to the methods of ``_ScriptRun`` or ``_PlainRun``. The end of the run
+restores those names.
+
+The safeguards rely on the exact order of the calls in BasicSR's loop. ``_inspect_script`` therefore compares the hash
+of the calling function with BasicSR's. One edited statement in a fork's loop switches them off, and the log says so.
 """
 
 import re
