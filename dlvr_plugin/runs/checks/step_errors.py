@@ -30,6 +30,7 @@ from dlvr_plugin.runs.checks.loss_fit import are_frames, explain_results, explai
 from dlvr_plugin.runs.checks.network_fit import advise_on_network, describe_output, explain_by_spec, trusted_spec
 
 _ABOUT_SHAPES = re.compile(r'shape|size|channel|dimension|num_frame|unpack \(expected [45]', re.IGNORECASE)
+_NETWORKS = {'net_g': 'network_g', 'net_d': 'network_d'}
 _MODEL_KEYS = ('scale', 'model_type', 'host_model', 'generator_type')
 _DATASET_KEYS = ('type', 'gt_size', 'num_frame', 'gt_frames', 'batch_size_per_gpu')
 _IMAGE_GENERATOR = (
@@ -106,19 +107,25 @@ def _explain_batch(model: Any, section: str, error: Exception, part: str, output
     text = str(error)
     is_shape_error = isinstance(error, (AssertionError, RuntimeError, ValueError)) and _ABOUT_SHAPES.search(text)
     has_clips = 'conv2d' in text and lq.dim() == 5
-    if isinstance(error, UserError) or not is_shape_error or not (part in ('net_g', 'net_d') or has_clips):
+    if isinstance(error, UserError) or not is_shape_error or not (part in _NETWORKS or has_clips):
         return None
-    key = {'net_g': 'network_g', 'net_d': 'network_d'}.get(part)
-    opt = {**opt, 'generator_type': getattr(model, 'generator_type', None)}  # also if it is the default
-    tensors = {'lq': lq, 'output': output, 'gt': gt}
+    hint = (_IMAGE_GENERATOR if part == 'net_g' else _IMAGE_LOSS) * has_clips
+    report = _report(model, section, part, {'lq': lq, 'output': output, 'gt': gt})
+    return f'{report}{hint}\nThe error was: {error}{_place_in_custom_module(error)}'
+
+
+def _report(model: Any, section: str, part: str, tensors: Mapping[str, Any]) -> str:
+    """Return the part that has failed, the shapes of the batch, and the options that determine them."""
+    opt, key = {**model.opt, 'generator_type': getattr(model, 'generator_type', None)}, _NETWORKS.get(part)
     shapes = ', '.join(f'{name} {tuple(each.shape)}' for name, each in tensors.items() if are_frames(each))
     paths = [*(('datasets', section, name) for name in _DATASET_KEYS), *((name,) for name in _MODEL_KEYS)]
     given = ', '.join(f'{dotted(path)}: {value}' for path in paths if (value := value_at(opt, path)) is not None)
+    if key:
+        own = ', '.join(f'{name}: {value}' for name, value in opt[key].items() if name != 'type')
+        key, given = f'{key} ({opt[key].get("type")})', f'{given}, and {key}: {{{own}}}'
     return (
-        f'{f"{key} ({opt[key]})" if key else "A loss"} failed on a batch from datasets.{section} with the shapes '
-        f'{shapes}. Check that its options fit the channels and the size of the frames, and these options: {given}.'
-        f'{(_IMAGE_GENERATOR if part == "net_g" else _IMAGE_LOSS) * has_clips}\n'
-        f'The error was: {error}{_place_in_custom_module(error)}'
+        f'{key or "The model"} failed on a batch from datasets.{section} with the shapes {shapes}. Check that these '
+        f'options fit each other and the channels and size of the frames: {given}.'
     )
 
 

@@ -87,14 +87,22 @@ def with_new_options(
             old = [each['param_groups'][0]['lr'] for each, keys in zip(saved, settings, strict=True) if 'lr' in keys]
             new = [each.param_groups[0]['lr'] for each in moved]
             get_logger().info(f'The options give the learning rates {new}, which replace the saved {old}.')
-    names = upgrade_state(state)['tensor_names'] or [each['names'] for each in before]
+    names = _saved_names(state, before, after, resumes_itself=resumes_itself)
+    return result | {'optimizers': list(map(_adapt, model.optimizers, settings, saved, names, after))}
+
+
+def _saved_names(
+    state: Mapping[str, Any], before: list[Setup], after: list[Setup], *, resumes_itself: bool
+) -> list[list[str] | None]:
+    """Return the names of each saved optimizer's tensors, or None for one whose tensors keep their positions."""
+    names: list[Any] = upgrade_state(state)['tensor_names'] or [each['names'] for each in before]
     for index, held in enumerate(names):
         # The model has changed this optimizer during training, and will do so again in resume_training.
         if held != before[index]['names'] and set(held) != set(after[index]['names']) and resumes_itself:
             if before[index]['names'] != after[index]['names']:
                 raise _mismatch_error()
             names = [*names[:index], None, *names[index + 1 :]]
-    return result | {'optimizers': list(map(_adapt, model.optimizers, settings, saved, names, after))}
+    return names
 
 
 def _changes_only_later_milestones(model: Any, state: Mapping[str, Any], changed: Collection[str] | None) -> bool:
