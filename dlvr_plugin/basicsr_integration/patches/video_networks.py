@@ -36,8 +36,8 @@ def _with_own_convolution(forward: Function) -> Function:
     return FunctionType(forward.__code__, {**forward.__globals__, 'torchvision': torchvision})
 
 
-_CONVOLUTION = 'the deformable convolution is slow on a CPU, and crashes on NaN offsets'
+_ALIGNMENT_CONVOLUTION = 'the deformable convolution is slow on a CPU, and crashes on NaN offsets'
 PATCHES = (
     *_complete,
-    Patch.of_stock(_CONVOLUTION, basicvsrpp.SecondOrderDeformableAlignment, 'forward', _with_own_convolution),
+    Patch.of_stock(_ALIGNMENT_CONVOLUTION, basicvsrpp.SecondOrderDeformableAlignment, 'forward', _with_own_convolution),
 )
