@@ -5,8 +5,10 @@ Intermediate results that several metrics need, such as optical flow and feature
 """
 
 import math
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, contextmanager
+from concurrent.futures import Executor, Future
+from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 
@@ -14,15 +16,17 @@ import numpy as np
 import torch
 
 from dlvr_plugin.core.choices import NanPolicy
-from dlvr_plugin.core.errors import DataError, InvalidValueError
+from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.metrics import METRICS, MetricSpec
-from dlvr_plugin.metrics.frames import Frame, check_images
+from dlvr_plugin.metrics.frames import Frame
 from dlvr_plugin.metrics.spec import MetricContext, NoValueError, TooSmallError
 from dlvr_plugin.metrics.weights import MetricNetwork
 from dlvr_plugin.runs.evaluation.protocol import Protocol
 
 Named = Callable[[str], str]  # maps a metric name to a description of the value for error messages
+Scores = dict[str, dict[str, float]]  # the values of one frame, by method and metric
 
+_MOST_PENDING = 8  # frames that wait for a thread, which limits memory use
 _LEAVE_OUT = 'To exclude such frames from the mean, pass --nan leave-out, or set nan: leave-out in an option file.'
 
 
@@ -62,12 +66,78 @@ def measurements_of(
     return found
 
 
-def exact_convolutions() -> AbstractContextManager[None]:
-    """Return a context manager that disables TF32 in cuDNN convolutions, so that LPIPS is computed at full precision.
+@dataclass(frozen=True)
+class ClipFrame:
+    """The images at one position of a clip. All are BGR uint8 arrays (h, w, 3)."""
 
-    This changes a process-wide setting, so it must only be used from the main thread.
+    index: int
+    place: str  # names the frame in error messages
+    restored: Mapping[str, np.ndarray]  # by method
+    truth: np.ndarray | None
+    lq: np.ndarray | None = None
+    is_scored: bool = True  # False if the frame only precedes the next one, for its temporal metrics
+
+
+def score_clip(
+    frames: Iterable[ClipFrame],
+    measurements: Mapping[str, Sequence[Measurement]],
+    *,
+    nan: NanPolicy,
+    label: str,
+    require_size: bool = False,
+    pool: Executor | None = None,
+) -> Iterator[tuple[int, Scores]]:
+    """Compute the per-frame metrics of a clip, and yield the index and the values of each scored frame in order.
+
+    Args:
+        frames: Consecutive frames of one clip.
+        measurements: The metrics of each method. See ``measure_frame``, also for the exceptions.
+        nan: Whether to raise an error on NaN values or return them.
+        label: Names a value in error messages, with the placeholders ``{method}``, ``{metric}`` and ``{place}``.
+        require_size: Whether a frame that is too small raises an error regardless of ``nan``.
+        pool: Threads that compute the CPU metrics while the next frames are restored. GPU metrics stay in this thread.
     """
-    return torch.backends.cudnn.flags(enabled=True, allow_tf32=False)
+
+    def measure(frame: ClipFrame, restored: dict[str, Frame], truth: Frame | None, done: Scores | None) -> Scores:
+        """Compute the GPU metrics if ``done`` is None, and otherwise add the CPU metrics to it."""
+        values, lq = done or {}, None if frame.lq is None else Frame(frame.lq)
+        for method, own in restored.items():
+            chosen = [each for each in measurements[method] if each.is_on_device == (done is None)]
+            named = partial(_name_value, label, method, frame.place)
+            found = measure_frame(chosen, own, truth, lq, nan=nan, named=named, require_size=require_size)
+            values.setdefault(method, {}).update(found)
+            if done is not None:
+                own.forget_previous()
+        if truth and done is not None:
+            truth.forget_previous()
+        return values
+
+    uses_device = any(each.is_on_device for chosen in measurements.values() for each in chosen)
+    pending: deque[tuple[int, Future[Scores]]] = deque()
+    restored: dict[str, Frame] = {}
+    truth: Frame | None = None
+    for frame in frames:
+        restored = {method: Frame(frame.restored[method], restored.get(method)) for method in measurements}
+        truth = None if frame.truth is None else Frame(frame.truth, truth)
+        if not frame.is_scored:
+            continue
+        done: Scores = {}
+        if uses_device:
+            # TF32 would round LPIPS. The setting is process-wide, so the pool's threads must not change it.
+            with torch.backends.cudnn.flags(enabled=True, allow_tf32=False):
+                done = measure(frame, restored, truth, None)
+        if pool is None:
+            yield frame.index, measure(frame, restored, truth, done)
+            continue
+        pending.append((frame.index, pool.submit(measure, frame, restored, truth, done)))
+        if len(pending) > _MOST_PENDING:
+            index, future = pending.popleft()
+            yield index, future.result()
+    yield from ((index, future.result()) for index, future in pending)
+
+
+def _name_value(label: str, method: str, place: str, metric: str) -> str:
+    return label.format(method=method, metric=metric, place=place)
 
 
 def measure_frame(
@@ -100,9 +170,9 @@ def measure_frame(
         if each.spec.looks_at == 'clip' or (each.spec.looks_at == 'previous' and restored.previous is None):
             continue
         value = math.nan
-        with _computing(each, truth, nan, named, require_size=require_size):
+        with _computing(each, truth, nan, named(each.name), require_size=require_size):
             value = float(each.spec.measure(restored, lq if each.spec.needs_input else truth, each.how))
-        values[each.name] = _apply_nan_policy(value, each.name, nan, named)
+        values[each.name] = _apply_nan_policy(value, nan, named(each.name))
     return values
 
 
@@ -112,107 +182,43 @@ def measure_clip(
     truth: Iterable[np.ndarray] | None,
     *,
     nan: NanPolicy,
-    named: Named,
+    label: str,
 ) -> list[float]:
     """Compute a whole-clip metric, such as VMAF, on BGR uint8 images (h, w, 3) and return one value per frame.
 
-    The list is empty if the metric is undefined for the clip and ``nan`` is 'leave-out'.
+    The list is empty if the metric is undefined for the clip and ``nan`` is 'leave-out'. ``label`` names the values in
+    error messages.
 
     Raises:
         DataError: If the metric cannot be computed, or a value is NaN and ``nan`` is 'error'.
     """
     values: Iterable[float] = ()
-    with _computing(measurement, truth, nan, named):
+    with _computing(measurement, truth, nan, label):
         values = measurement.spec.measure(restored, truth, measurement.how)
-    return [_apply_nan_policy(float(value), measurement.name, nan, named) for value in values]
+    return [_apply_nan_policy(float(value), nan, label) for value in values]
 
 
 @contextmanager
 def _computing(
-    measurement: Measurement, truth: object, nan: NanPolicy, named: Named, *, require_size: bool = False
+    measurement: Measurement, truth: object, nan: NanPolicy, label: str, *, require_size: bool = False
 ) -> Iterator[None]:
     """Check the ground truth, and name the metric in its errors. ``nan='leave-out'`` suppresses a NoValueError."""
-    name = measurement.name
     if truth is None and measurement.spec.needs_ground_truth:
-        raise DataError(f'{named(name)}: {name} requires ground truth, but the dataset does not provide it.')
+        raise DataError(f'{label}: {measurement.name} requires ground truth, but the dataset does not provide it.')
     try:
         yield
     except NoValueError as error:
         if require_size and isinstance(error, TooSmallError):
-            raise DataError(f'{named(name)}: {error}') from error
+            raise DataError(f'{label}: {error}') from error
         if nan == 'error':
-            raise DataError(f'{named(name)}: {error} {_LEAVE_OUT}') from error
+            raise DataError(f'{label}: {error} {_LEAVE_OUT}') from error
     except DataError:
         raise
     except ValueError as error:
-        raise DataError(f'{named(name)}: {error}') from error
+        raise DataError(f'{label}: {error}') from error
 
 
-def _apply_nan_policy(value: float, name: str, nan: NanPolicy, named: Named) -> float:
+def _apply_nan_policy(value: float, nan: NanPolicy, label: str) -> float:
     if math.isnan(value) and nan == 'error':
-        raise DataError(f'{named(name)}: the metric returned NaN. {_LEAVE_OUT}')
+        raise DataError(f'{label}: the metric returned NaN. {_LEAVE_OUT}')
     return value
-
-
-def measure_methods(
-    truth: Iterable[np.ndarray] | None,
-    restored: Mapping[str, Iterable[np.ndarray]],
-    measurements: Mapping[str, Sequence[Measurement]],
-    *,
-    lq: Iterable[np.ndarray] | None = None,
-    clip: str,
-    size: tuple[int, ...],
-    first: int,
-    num_before: int = 0,
-    nan: NanPolicy = 'error',
-) -> Iterator[tuple[int, dict[str, dict[str, float]]]]:
-    """Compute per-frame metrics for several restored versions of the same clip.
-
-    All frames are BGR uint8 images (h, w, 3). Ground truth is optional. The first ``num_before`` frames are not scored
-    and only serve as context for temporal metrics.
-
-    Yields:
-        Tuples ``(index, values)``, where ``index`` is the frame index, offset by ``first``, and
-        ``values[method][metric]`` is the score.
-
-    Raises:
-        DataError: If ``measure_frame`` fails, or a restored frame differs in size from its ground truth or from the
-            first frame of its clip.
-    """
-    last_truth: Frame | None = None
-    last: dict[str, Frame] = {}
-    references = [images for images in (truth, lq) if images is not None]
-    all_images = zip(*references, *(restored[method] for method in measurements), strict=True)
-    for index, images in enumerate(all_images, first):
-        found, values = iter(images), {}
-        truth_frame = None if truth is None else Frame(next(found), last_truth)
-        lq_frame = None if lq is None else Frame(next(found))
-        for method, image in zip(measurements, found, strict=True):
-            _check_fit(image, truth_frame, size, f'Clip {clip}, frame {index}: {method}')
-            frame = Frame(image, last.get(method))
-            if index >= first + num_before:
-                named = partial(_name_value, method, clip, index)
-                values[method] = measure_frame(measurements[method], frame, truth_frame, lq_frame, nan=nan, named=named)
-            frame.forget_previous()
-            last[method] = frame
-        if truth_frame:
-            truth_frame.forget_previous()
-        last_truth = truth_frame
-        if index >= first + num_before:
-            yield index, values
-
-
-def _check_fit(image: np.ndarray, truth: Frame | None, size: tuple[int, ...], named: str) -> None:
-    """Check that an image matches the size of its ground truth or, without ground truth, the clip's first frame."""
-    if truth is None:
-        if image.shape[:2] != size:
-            raise DataError(f'{named} has size {image.shape[:2]} (h, w), but the first frame has size {size}.')
-        return
-    try:
-        check_images(image, truth.image)
-    except InvalidValueError as error:
-        raise DataError(f'{named} does not match its ground truth: {error}') from error
-
-
-def _name_value(method: str, clip: str, index: int, metric: str) -> str:
-    return f'{method}: {metric} of clip {clip}, frame {index}'

@@ -6,14 +6,14 @@ Validation does not affect the training state.
 import inspect
 import math
 import os
-from collections import deque
-from collections.abc import Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import contextmanager, nullcontext
+from collections.abc import Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager, nullcontext
 from dataclasses import replace
 from functools import partial
+from itertools import groupby, islice, tee
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
 import torch.distributed as dist
 from basicsr.models.base_model import BaseModel
@@ -30,10 +30,9 @@ from dlvr_plugin.core.random_state import random_states_kept
 from dlvr_plugin.core.stop_request import StopRequest
 from dlvr_plugin.core.wrappers import Function
 from dlvr_plugin.data.clips.images import write_image
-from dlvr_plugin.metrics.frames import Frame
 from dlvr_plugin.options.set_names import repeats_earlier_set
 from dlvr_plugin.options.validation_options import ValidationOptions
-from dlvr_plugin.runs.evaluation.measuring import exact_convolutions, measure_clip, measure_frame
+from dlvr_plugin.runs.evaluation.measuring import ClipFrame, Measurement, measure_clip, score_clip
 from dlvr_plugin.runs.evaluation.own_loops import ValidationCall, has_stock_loop, keeps_own_loop, restore_with_own_loop
 from dlvr_plugin.runs.evaluation.unchanged_generator import SavedFrames, measure_once
 from dlvr_plugin.runs.evaluation.validation_frames import (
@@ -49,6 +48,7 @@ from dlvr_plugin.runs.evaluation.validation_pictures import ClipPictures
 from dlvr_plugin.runs.evaluation.validation_results import Values, log_results, metric_to_keep
 
 _NUM_THREADS = min(4, os.cpu_count() or 1)
+_LABEL = 'val.metrics.{metric}, {place}'
 _FEW_FRAMES = 2  # frames needed to check a whole-clip model: one evaluated frame and its predecessor
 _UPDATED = ('running_mean', 'running_var', 'num_batches_tracked', 'weight_u', 'weight_v')  # by batch and spectral norm
 
@@ -177,14 +177,6 @@ def _training_unchanged(model: BaseModel) -> Iterator[None]:
             buffer.data.copy_(saved)
 
 
-class _Pair(NamedTuple):
-    """A restored frame to evaluate, and its ground truth."""
-
-    clip: str
-    restored: Frame
-    truth: Frame | None
-
-
 class _Run:
     """A single validation pass over one dataset."""
 
@@ -216,9 +208,6 @@ class _Run:
         if self.options.steady and not self.samples[0][0]:
             raise DataError(f'val.steady requires video clips, but {self.set_name} contains single images.')
         self._is_temporal = any(each.spec.looks_at == 'previous' for each in self.measurements.values())
-        self._clip_metrics = [each for each in self.measurements.values() if each.spec.looks_at == 'clip']
-        self._on_device = [each for each in self.measurements.values() if each.is_on_device]
-        self._on_cpu = [each for each in self.measurements.values() if not each.is_on_device]
 
     def _omit_temporal_options(self) -> list[str]:
         """Remove the options that relate a frame to its neighbors in the dataset, and return their keys."""
@@ -238,37 +227,40 @@ class _Run:
         rank, world_size = get_dist_info()
         # Within a clip, a temporal metric would restore the frame before a process's first one a second time.
         must_not_repeat = world_size > 1 and self._is_temporal and not _runs_known_code(self.model, self.dataset)
-        by_clip = bool(self._clip_metrics or self.options.steady or must_not_repeat)
+        has_clip_metric = any(each.spec.looks_at == 'clip' for each in self.measurements.values())
+        by_clip = bool(has_clip_metric or self.options.steady or must_not_repeat)
         indices = share_samples(self.samples, rank, world_size, by_clip=by_clip)
         values: Values = {}
         images = ClipPictures(self.set_name, self.options.picture_clips, self.samples[0][0])
-        clip_frames: list[RestoredFrame] = []
-        pending: deque[tuple[RestoredFrame, Future[dict[str, float]]]] = deque()
-        last: _Pair | None = None
-        with (
-            ThreadPoolExecutor(_NUM_THREADS) as pool,
-            progress_bar(
-                total=sum(self.lengths.values()), unit='frame', disable=rank != 0 or not self.options.pbar
-            ) as progress,
-        ):
-            for frame in self._restore(indices):
-                last = self._pair(frame, last)
+        restored = restore_frames(
+            self.model,
+            self.dataset,
+            indices,
+            with_previous=self._is_temporal,
+            run=self._run_sample,
+            steady=self.options.steady_strength,
+        )
+        is_hidden = rank != 0 or not self.options.pbar
+
+        def save_and_select(progress: Any) -> Iterator[RestoredFrame]:
+            for frame in restored:
                 if frame.is_needed:
                     progress.set_description(f'Test {frame.clip or frame.name}', refresh=False)
                     progress.update(world_size)
                     self._save(frame)
                     images.add(frame)
-                    if last is not None:
-                        pending.append((frame, self._measure_frame(frame, last, pool)))
-                    if self._clip_metrics:
-                        clip_frames.append(frame)
-                        if frame.index == frame.num_frames - 1:
-                            self._measure_clip(clip_frames, values)
-                            clip_frames = []
-                while len(pending) > 2 * _NUM_THREADS:  # limits memory use
-                    _collect(pending, values)
-            while pending:
-                _collect(pending, values)
+                if self._is_kept(frame):
+                    yield frame
+                if self.stop_request.is_seen:
+                    return
+
+        with (
+            closing(restored),
+            ThreadPoolExecutor(_NUM_THREADS) as pool,
+            progress_bar(total=sum(self.lengths.values()), unit='frame', disable=is_hidden) as progress,
+        ):
+            for clip, frames in groupby(save_and_select(progress), lambda frame: frame.clip):
+                values.setdefault(clip, {}).update(self._score(frames, [*self.measurements.values()], pool))
         if signal_number := self.stop_request.agreed(self.model.device):
             raise StopRequested(signal_number)
         if self.opt['dist']:
@@ -277,37 +269,21 @@ class _Run:
 
     def measure_one(self, *, may_run_anything: bool) -> None:
         """Evaluate the first non-skipped frame (or frame pair, for temporal metrics) as a sanity check."""
-        if not may_run_anything:  # a user's metric may accumulate its frames, and always runs on the CPU's threads
-            self._on_cpu = [each for each in self._on_cpu if is_known_code(each.spec.measure)]
         skipped = self.options.skip_frames
         spec = spec_of(self.opt.get('network_g'))
         clips: Any = self.dataset
         if spec is None or spec.takes == 'clip':
             clips = ShortClips(self.dataset, max(skipped + _FEW_FRAMES, spec.min_frames if spec else 1))
         first = next((index for index, (_, number, _) in enumerate(self.samples) if number == skipped), 0)
-        last: _Pair | None = None
-        with ThreadPoolExecutor(1) as pool:
-            for frame in restore_frames(
-                self.model, clips, [first, first + 1][: len(clips) - first], with_previous=False, run=self._run_sample
-            ):
-                last = self._pair(frame, last)
-                if last is not None and (last.restored.previous is not None or not self._is_temporal):
-                    self._measure_frame(frame, last, pool).result()
-                    return
-
-    def _restore(self, indices: list[int]) -> Iterator[RestoredFrame]:
-        """Run the model on the given samples and yield the restored frames. Stop early if a stop is requested."""
-        for frame in restore_frames(
-            self.model,
-            self.dataset,
-            indices,
-            with_previous=self._is_temporal,
-            run=self._run_sample,
-            steady=self.options.steady_strength,
-        ):
-            yield frame
-            if self.stop_request.is_seen:
-                return
+        chosen = [  # a user's metric may accumulate its frames
+            each
+            for each in self.measurements.values()
+            if each.spec.looks_at != 'clip' and (may_run_anything or is_known_code(each.spec.measure))
+        ]
+        indices = [first, first + 1][: len(clips) - first]
+        with closing(restore_frames(self.model, clips, indices, with_previous=False, run=self._run_sample)) as frames:
+            kept = enumerate(islice(filter(self._is_kept, frames), 1 + self._is_temporal))
+            self._score((replace(frame, is_needed=number == self._is_temporal) for number, frame in kept), chosen)
 
     def path_of(self, clip: str, name: str) -> Path:
         """Return the file for a restored frame."""
@@ -323,53 +299,32 @@ class _Run:
         skipped = self.options.skip_frames
         return not frame.clip or skipped <= frame.index < frame.num_frames - skipped
 
-    def _pair(self, frame: RestoredFrame, last: _Pair | None) -> _Pair | None:
-        """Pair a restored frame with its ground truth, or return None if the frame is excluded from evaluation."""
-        if not self._is_kept(frame):
-            return None
-        before = last if self._is_temporal and last is not None and last.clip == frame.clip else None
-        restored = Frame(frame.result, before.restored if before else None)
-        truth = None if frame.truth is None else Frame(frame.truth, before.truth if before else None)
-        return _Pair(frame.clip, restored, truth)
-
-    def _measure_frame(self, frame: RestoredFrame, pair: _Pair, pool: ThreadPoolExecutor) -> Future[dict[str, float]]:
-        """Compute a frame's GPU metrics in the current thread, and submit its CPU metrics to the thread pool."""
-        named, nan = partial(self._name_value, frame), self.options.nan
+    def _score(
+        self, frames: Iterable[RestoredFrame], measurements: list[Measurement], pool: ThreadPoolExecutor | None = None
+    ) -> dict[int, dict[str, float]]:
+        """Return the metric values of consecutive frames of one clip, by frame index."""
+        nan, of_clip = self.options.nan, [each for each in measurements if each.spec.looks_at == 'clip']
+        clip: Iterator[ClipFrame] = map(self._to_score, frames)
+        copies: Iterator[ClipFrame] = iter(())
+        if of_clip:  # only these metrics keep the clip in memory
+            clip, copies = tee(clip)
         # A crop that leaves nothing of a validation frame is an error in the option file.
-        measure = partial(measure_frame, nan=nan, named=named, require_size=True)
-        found: dict[str, float] = {}
-        if self._on_device:
-            with exact_convolutions():
-                found = measure(self._on_device, pair.restored, pair.truth)
+        scores = score_clip(clip, {'': measurements}, nan=nan, label=_LABEL, require_size=True, pool=pool)
+        values = {index: found[''] for index, found in scores}
+        if (kept := list(copies)) and not self.stop_request.is_seen:
+            images = [each.restored[''] for each in kept]
+            truths = [each.truth for each in kept if each.truth is not None]
+            for each in of_clip:
+                name = _LABEL.format(metric=each.name, place=kept[0].place)
+                found = measure_clip(each, images, truths if len(truths) == len(kept) else None, nan=nan, label=name)
+                for index, value in zip(values, found or [math.nan] * len(kept), strict=True):
+                    values[index][each.name] = value
+        return values
 
-        def measure_rest() -> dict[str, float]:
-            found.update(measure(self._on_cpu, pair.restored, pair.truth))
-            for each in (pair.restored, pair.truth):
-                if each is not None:
-                    each.forget_previous()
-            return found
-
-        return pool.submit(measure_rest)
-
-    def _measure_clip(self, frames: list[RestoredFrame], values: Values) -> None:
-        kept = [frame for frame in frames if self._is_kept(frame)]
-        truths = [frame.truth for frame in kept if frame.truth is not None]
-        for each in self._clip_metrics if kept else ():
-            named, nan = partial(self._name_value, kept[0]), self.options.nan
-            images = [frame.result for frame in kept]
-            found = measure_clip(each, images, truths if len(truths) == len(kept) else None, nan=nan, named=named)
-            for frame, value in zip(kept, found or [math.nan] * len(kept), strict=True):
-                values.setdefault(frame.clip, {}).setdefault(frame.index, {})[each.name] = value
-
-    def _name_value(self, frame: RestoredFrame, metric: str) -> str:
+    def _to_score(self, frame: RestoredFrame) -> ClipFrame:
         place = f'clip {frame.clip}, frame {frame.index}' if frame.clip else f'image {frame.name}'
-        return f'val.metrics.{metric}, {self.set_name}, {place}'
-
-
-def _collect(pending: deque[tuple[RestoredFrame, Future[dict[str, float]]]], values: Values) -> None:
-    """Wait for the metrics of the oldest pending frame and add them to ``values``."""
-    frame, future = pending.popleft()
-    values.setdefault(frame.clip, {}).setdefault(frame.index, {}).update(future.result())
+        place = f'{self.set_name}, {place}'
+        return ClipFrame(frame.index, place, {'': frame.result}, frame.truth, is_scored=frame.is_needed)
 
 
 def _gather(values: Values, images: ClipPictures) -> tuple[Values, ClipPictures]:

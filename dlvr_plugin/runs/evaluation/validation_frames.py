@@ -2,7 +2,7 @@
 
 import re
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
 from dataclasses import dataclass
 from itertools import groupby
 from pathlib import Path
@@ -118,7 +118,7 @@ def restore_frames(
     with_previous: bool,
     run: RunSample | None = None,
     steady: float = 0,
-) -> Iterator[RestoredFrame]:
+) -> Generator[RestoredFrame, None, None]:
     """Run a BasicSR image or video model on dataset samples, and yield the restored frames in temporal order.
 
     Set ``with_previous`` to also restore the frame before each sample, as temporal metrics require. That frame is not

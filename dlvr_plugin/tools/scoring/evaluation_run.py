@@ -18,7 +18,7 @@ from dlvr_plugin.metrics import METRICS
 from dlvr_plugin.metrics.spec import check_metrics, check_references
 from dlvr_plugin.metrics.weights import MetricNetwork
 from dlvr_plugin.runs.evaluation.averages import mean_over_clips
-from dlvr_plugin.runs.evaluation.measuring import exact_convolutions, measurements_of
+from dlvr_plugin.runs.evaluation.measuring import measurements_of
 from dlvr_plugin.runs.evaluation.protocol import Protocol
 from dlvr_plugin.tools.scoring.bootstrap import bootstrap_intervals
 from dlvr_plugin.tools.scoring.clip_matching import Match, Reference, match_clips
@@ -37,7 +37,7 @@ from dlvr_plugin.tools.scoring.evaluation_file import (
 )
 from dlvr_plugin.tools.scoring.frame_sizes import check_sizes
 from dlvr_plugin.tools.scoring.journal import Journal, digest_of, value_key, versions_of_metric, versions_of_packages
-from dlvr_plugin.tools.scoring.parts import Part, PartMeasures, measure_on_device, plan_parts
+from dlvr_plugin.tools.scoring.parts import Part, PartMeasures, measure_frames, plan_parts
 
 _READING = 2  # version of the frame decoding; increment it on any change to invalidate cached values
 _PACKAGES = ('dlvr_plugin', 'basicsr', 'lpips', 'numpy', 'opencv-python', 'torch')
@@ -66,7 +66,6 @@ class EvaluationRun:
         journal: File that caches the computed values, or None to disable caching.
         not_measured: Requested metrics that are unavailable, with the reason for each. The protocol lists them.
         match: Whether to match result frames to the ground truth by 'name' or by 'order'.
-        lpips: Shorthand for ``networks={'lpips': ...}``.
 
     Raises:
         InvalidValueError: If a metric is unknown or its requirements are not met.
@@ -88,12 +87,9 @@ class EvaluationRun:
         journal: Path | None = None,
         not_measured: Mapping[str, str] | None = None,
         match: Match = 'name',
-        lpips: MetricNetwork | None = None,
     ) -> None:
         check_metrics(metrics)
         self.protocol, self.networks, self.device = protocol or Protocol(), dict(networks or {}), device
-        if lpips is not None:
-            self.networks['lpips'] = lpips
         self.specs = {name: self.protocol.specify(METRICS[name]) for name in metrics}
         check_references(self.specs.values(), has_truth=gt is not None, has_input=lq is not None)
         for spec in self.specs.values():
@@ -221,9 +217,10 @@ class EvaluationRun:
         num_values = sum(part.num_values for part in parts)
         with progress_bar(total=num_values, desc='Evaluating', unit='frame') as progress:
             for measured in load_items(dataset, num_workers, items_per_worker=4) if parts else ():
-                with exact_convolutions():
-                    measure_on_device(measured, on_device, device_metrics, nan)
                 part = measured.part
+                if remaining := part.metrics_that(device_metrics.__contains__):
+                    images = {name: tensor.numpy() for name, tensor in measured.frames.items()}
+                    measure_frames(on_device, part, remaining, images, measured.values, nan)
                 frames = range(part.start, part.stop)
                 self.journal.add(
                     {

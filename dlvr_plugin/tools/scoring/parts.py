@@ -4,21 +4,27 @@ import math
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass
 from itertools import pairwise
+from typing import Any
 
 import numpy as np
 import torch
 from torch import Tensor
 from torch.utils.data import Dataset
 
+from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.metrics import METRICS
-from dlvr_plugin.runs.evaluation.measuring import Measurement, measure_clip, measure_methods
+from dlvr_plugin.metrics.frames import check_images
+from dlvr_plugin.runs.evaluation.measuring import ClipFrame, Measurement, measure_clip, score_clip
 from dlvr_plugin.runs.evaluation.protocol import NanPolicy
 from dlvr_plugin.tools.scoring.frame_sizes import mod_crop
 
 _PART_FRAMES = 10  # maximum number of frames per part; the frame preceding a part is read a second time
 
-PartValues = dict[str, dict[str, list[float | None]]]
+PartValues = dict[str, dict[str, list[float | None]]]  # by method, metric and position in the part
+Images = Mapping[str, Iterable[np.ndarray]]  # from ``Part.read_from`` on, by method, ``_TRUTH`` or ``_INPUT``
+
+_TRUTH, _INPUT = '\0truth', '\0input'  # no method has such a name
 
 
 @dataclass(frozen=True)
@@ -60,16 +66,14 @@ class MeasuredPart:
 
     part: Part
     values: PartValues
-    # Frames (T, h, w, 3), BGR, uint8, for the metrics that still have to run on another device, keyed by method. The
-    # ground truth, if any, has the key None. The frames start at ``part.read_from``.
-    frames: Mapping[str | None, Tensor]
+    frames: Mapping[str, Tensor]  # ``Images`` as tensors (T, h, w, 3), for the metrics that still have to run on a GPU
 
 
 @dataclass(eq=False)
 class PartMeasures(Dataset[MeasuredPart]):
     """Dataset that computes the metrics for one chunk of frames per item, so DataLoader workers can run in parallel.
 
-    The GPU metrics listed in ``device_metrics`` are deferred to ``measure_on_device``.
+    The GPU metrics listed in ``device_metrics`` are left to the main process.
     """
 
     gt: ClipReader | None
@@ -96,23 +100,16 @@ class PartMeasures(Dataset[MeasuredPart]):
             for method, metrics in part.metrics.items()
         }
         here = part.metrics_that(lambda metric: not _looks_at_clip(metric) and metric not in self.device_metrics)
-        elsewhere = part.metrics_that(lambda metric: metric in self.device_metrics)
-        if elsewhere:
-            sources: dict[str | None, ClipReader] = {method: self.results[method] for method in part.metrics}
-            if self.gt:
-                sources[None] = self.gt
-            arrays = {name: np.stack(list(self._read(source, part))) for name, source in sources.items()}
-            frames = {name: torch.from_numpy(array) for name, array in arrays.items()}
-            truth: Iterable[np.ndarray] | None = arrays.get(None)
-            restored: Mapping[str, Iterable[np.ndarray]] = {method: arrays[method] for method in here}
-        else:
-            frames = {}
-            truth = self._read(self.gt, part) if self.gt else None
-            restored = {method: self._read(self.results[method], part) for method in here}
+        sources = {**{method: self.results[method] for method in part.metrics}, _TRUTH: self.gt}
+        images: dict[str, Any] = {name: self._read(source, part) for name, source in sources.items() if source}
+        frames = {}
+        if part.metrics_that(self.device_metrics.__contains__):
+            images = {name: np.stack(list(each)) for name, each in images.items()}
+            frames = {name: torch.from_numpy(array) for name, array in images.items()}
+        if self.lq and part.metrics_that(lambda metric: METRICS[metric].needs_input):
+            images[_INPUT] = self._read(self.lq, part)
         if here:
-            needs_input = any(METRICS[metric].needs_input for metrics in here.values() for metric in metrics)
-            lq = self._read(self.lq, part) if self.lq and needs_input else None
-            measure_frames(self.measurements, part, here, (truth, lq), restored, values, self.nan)
+            measure_frames(self.measurements, part, here, images, values, self.nan)
         for method, metrics in part.metrics_that(_looks_at_clip).items():
             for metric in metrics:
                 values[method][metric] = self._measure_clip(method, metric, part)
@@ -124,7 +121,7 @@ class PartMeasures(Dataset[MeasuredPart]):
             self._read(self.results[method], part, part.start),
             self._read(self.gt, part, part.start) if self.gt else None,
             nan=self.nan,
-            named=lambda name: f'{method}: {name} of clip {part.clip}',
+            label=f'{method}: {metric} of clip {part.clip}',
         )
         return [_none_for_nan(value) for value in found] or [None] * (part.stop - part.start)
 
@@ -134,57 +131,41 @@ class PartMeasures(Dataset[MeasuredPart]):
             yield np.require(cropped, requirements=['C', 'W'])  # PyTorch warns about read-only LMDB views
 
 
-def measure_on_device(
-    measured: MeasuredPart,
-    measurements: Mapping[str, Measurement],
-    device_metrics: Container[str],
-    nan: NanPolicy = 'error',
-) -> None:
-    """Compute the GPU metrics for a chunk of frames, and add the results to ``measured.values``.
-
-    Raises:
-        DataError: If a frame is invalid or a value is NaN.
-    """
-    part = measured.part
-    metrics = part.metrics_that(lambda metric: metric in device_metrics)
-    if metrics:
-        restored = {method: measured.frames[method].numpy() for method in metrics}
-        truth = measured.frames[None].numpy() if None in measured.frames else None
-        measure_frames(measurements, part, metrics, (truth, None), restored, measured.values, nan)
-
-
 def measure_frames(
     measurements: Mapping[str, Measurement],
     part: Part,
     metrics: Mapping[str, Sequence[str]],
-    references: tuple[Iterable[np.ndarray] | None, Iterable[np.ndarray] | None],
-    restored: Mapping[str, Iterable[np.ndarray]],
+    images: Images,
     values: PartValues,
     nan: NanPolicy,
 ) -> None:
-    """Compute metrics for a chunk of frames and write the results to ``values`` in place.
-
-    Args:
-        measurements: Configured metrics by name.
-        part: Chunk to evaluate. All frame sequences must start at index ``part.read_from``.
-        metrics: Names of the metrics to compute for each restoration method.
-        references: Ground-truth frames and low-quality input frames. Either can be None.
-        restored: Output frames of each restoration method.
-        values: Per-frame results, indexed by restoration method, metric and position in the chunk.
-        nan: Whether to raise an error on NaN values or store them as None.
+    """Compute the named ``metrics`` of each method for a chunk of frames, and write the results to ``values``.
 
     Raises:
-        DataError: If a frame is invalid or a value is NaN.
+        DataError: If a frame is invalid, or a value is NaN and ``nan`` is 'error'.
     """
     wanted = {method: [measurements[name] for name in names] for method, names in metrics.items()}
-    truth, lq = references
-    first, num_before = part.read_from, part.start - part.read_from
-    for index, found in measure_methods(
-        truth, restored, wanted, lq=lq, clip=part.clip, size=part.size, first=first, num_before=num_before, nan=nan
-    ):
-        for method, method_values in found.items():
-            for metric, value in method_values.items():
+    frames = _line_up(part, {name: images[name] for name in (_TRUTH, _INPUT, *metrics) if name in images})
+    for index, scores in score_clip(frames, wanted, nan=nan, label='{method}: {metric} of {place}'):
+        for method, found in scores.items():
+            for metric, value in found.items():
                 values[method][metric][index - part.start] = _none_for_nan(value)
+
+
+def _line_up(part: Part, images: Images) -> Iterator[ClipFrame]:
+    """Yield the frames of a chunk. A result must have the size of its ground truth, or else of its first frame."""
+    for index, row in enumerate(zip(*images.values(), strict=True), part.read_from):
+        restored = dict(zip(images, row, strict=True))
+        truth, lq = restored.pop(_TRUTH, None), restored.pop(_INPUT, None)
+        for method, image in restored.items():
+            named = f'Clip {part.clip}, frame {index}: {method}'
+            if truth is None and image.shape[:2] != part.size:
+                raise DataError(f'{named} has size {image.shape[:2]} (h, w), but the first frame has size {part.size}.')
+            try:
+                check_images(image, image if truth is None else truth)
+            except InvalidValueError as error:
+                raise DataError(f'{named} does not match its ground truth: {error}') from error
+        yield ClipFrame(index, f'clip {part.clip}, frame {index}', restored, truth, lq, index >= part.start)
 
 
 def _none_for_nan(value: float) -> float | None:

@@ -93,7 +93,7 @@ def test_niqe_rejects_small_frames(folders):
 
 def test_lpips_and_tlp_match_direct_computation(folders):
     lpips = LpipsDistance(random_weights=True)
-    found = evaluate(folders, metrics=('lpips', 'tlp'), methods=('weak',), lpips=lpips, clips=['b'])
+    found = evaluate(folders, metrics=('lpips', 'tlp'), methods=('weak',), networks={'lpips': lpips}, clips=['b'])
     truth, restored = read_frames(folders / 'gt', 'b'), read_frames(folders / 'weak', 'b')
     frames = found['methods']['weak']['clips']['b']['frames']
     for t in (2, 3, 4):
