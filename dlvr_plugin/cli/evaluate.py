@@ -154,7 +154,7 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.metrics.spec import check_metrics, check_references
     from dlvr_plugin.runs.checks.shifts import describe_shifts
     from dlvr_plugin.tools.report.evaluation_folder import check_folder, write_evaluation
-    from dlvr_plugin.tools.report.evaluation_tables import format_terminal
+    from dlvr_plugin.tools.report.evaluation_tables import format_evaluation
     from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
 
     check_least(args, 1, 'jobs')
@@ -195,7 +195,7 @@ def run(args: argparse.Namespace) -> None:
             if args.out:
                 write_evaluation(args.out, evaluation)
         finally:  # a failure of one output must not lose the other
-            sys.stdout.write(format_terminal(evaluation, styled=sys.stdout.isatty()))
+            sys.stdout.write(format_evaluation(evaluation, 'terminal' if sys.stdout.isatty() else 'text'))
             sys.stdout.flush()  # the warnings follow the table
         for warning in describe_shifts(gt, run.results, run.clips) if gt else ():
             LOG.warning(warning)

@@ -27,19 +27,19 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.tools.report.figure_style import save_figure
     from dlvr_plugin.tools.survey.answers import AnswerStore
     from dlvr_plugin.tools.survey.preference_figure import draw_preferences
-    from dlvr_plugin.tools.survey.tables import format_csv, format_latex, format_markdown, format_text
+    from dlvr_plugin.tools.survey.tables import format_csv, format_results
     from dlvr_plugin.tools.survey.tally import count_answers
 
     store = AnswerStore(args.study)
     answers = store.read()
     store.close()
     tally = count_answers(store.study, answers)
-    sys.stdout.write(format_text(store.study, tally))
+    sys.stdout.write(format_results(store.study, tally, 'text'))
     out = args.out or args.study / 'table'
     out.mkdir(parents=True, exist_ok=True)
     texts = {
-        'table.md': format_markdown(store.study, tally),
-        'table.tex': format_latex(store.study, tally),
+        'table.md': format_results(store.study, tally, 'markdown'),
+        'table.tex': format_results(store.study, tally, 'latex'),
         'answers.csv': format_csv(store.study, answers),
     }
     write_outputs({out / name: text.encode() for name, text in texts.items()})

@@ -9,6 +9,8 @@ from dlvr_plugin.cli.arguments import LOG, add_sweep
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem.files import make_folder
 
+_FILES: dict[Any, str] = {'text': 'table.txt', 'markdown': 'table.md', 'latex': 'table.tex', 'csv': 'table.csv'}
+
 
 def add_parser(commands: Any) -> None:
     """Register the ``dlvr sweep table`` subcommand."""
@@ -22,7 +24,7 @@ def add_parser(commands: Any) -> None:
     add_sweep(parser)
     parser.add_argument(
         '--format',
-        choices=('text', 'markdown', 'latex', 'csv', 'all'),
+        choices=(*_FILES, 'all'),
         default='text',
         help="output format; 'all' writes one file per format and requires --out (default: text)",
     )
@@ -49,7 +51,7 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.cli.sweep.arguments import check_case, find_sweep
     from dlvr_plugin.core.filesystem.outputs import write_outputs
     from dlvr_plugin.tools.sweep.results import different_versions, read_results
-    from dlvr_plugin.tools.sweep.tables import FORMATS, collect_table, format_terminal
+    from dlvr_plugin.tools.sweep.tables import collect_table, format_sweep
 
     if args.format == 'all' and not args.out:
         raise InvalidValueError('--format all writes one file per format. Specify an output folder with --out DIR.')
@@ -62,14 +64,11 @@ def run(args: argparse.Namespace) -> None:
     content = collect_table(
         results, metrics=args.metrics, reference=reference, per_clip=args.per_clip, at_equal=args.at_equal
     )
-    prints_text = args.format in ('text', 'all')
-    sys.stdout.write(
-        format_terminal(content, styled=sys.stdout.isatty()) if prints_text else FORMATS[args.format][1](content)
-    )
+    styles = list(_FILES) if args.format == 'all' else [args.format]
+    sys.stdout.write(format_sweep(content, 'terminal' if styles[0] == 'text' and sys.stdout.isatty() else styles[0]))
     if args.out:
         make_folder(args.out)
-        names = list(FORMATS) if args.format == 'all' else [args.format]
-        contents = {args.out / file: form(content).encode() for file, form in (FORMATS[name] for name in names)}
+        contents = {args.out / _FILES[style]: format_sweep(content, style).encode() for style in styles}
         write_outputs(contents)
         for path in contents:
             LOG.info(f'Saved {path}.')

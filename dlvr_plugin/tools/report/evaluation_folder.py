@@ -1,15 +1,22 @@
 """The output folder of ``dlvr evaluate``: ``metrics.json`` and the tables derived from it."""
 
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.outputs import check_output, write_outputs
 from dlvr_plugin.runs.evaluation.json_text import format_json
 from dlvr_plugin.stored.results import predates_manifests
-from dlvr_plugin.tools.report.evaluation_tables import format_csv, format_latex, format_markdown
+from dlvr_plugin.tools.report.evaluation_tables import format_csv, format_evaluation
 from dlvr_plugin.tools.scoring.evaluation_file import FILE_NAME, Evaluation, read_evaluation
 
-_FORMATS = {'metrics.csv': format_csv, 'table.md': format_markdown, 'table.tex': format_latex, FILE_NAME: format_json}
+_FORMATS: dict[str, Callable[[Evaluation], str]] = {
+    'metrics.csv': format_csv,
+    'table.md': partial(format_evaluation, style='markdown'),
+    'table.tex': partial(format_evaluation, style='latex'),
+    FILE_NAME: format_json,
+}
 
 
 def check_folder(folder: Path) -> None:

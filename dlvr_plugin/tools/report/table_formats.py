@@ -1,36 +1,65 @@
-"""Shared helpers for terminal, CSV, Markdown and LaTeX result tables: ranking, headings and escaping."""
+"""Result tables, and their rendering as text, Markdown, LaTeX and CSV. Names are escaped here and nowhere else."""
 
 import csv
 import io
 import math
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import NamedTuple
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Literal, NamedTuple
 
 from dlvr_plugin.tools.report.latex_text import CHARACTER_MACRO, MATH, escape_latex
 from dlvr_plugin.tools.report.text_table import format_table
 from dlvr_plugin.tools.scoring.evaluation_file import Evaluation, MetricEntry
 
+Style = Literal['terminal', 'text', 'markdown', 'latex']  # 'terminal' is text with ANSI styles
+
+_MARKS: dict[Style, tuple[str, str]] = {  # of the best and the second-best value
+    'terminal': ('\033[1m%s\033[0m', '\033[4m%s\033[0m'),
+    'text': ('*%s*', '_%s_'),
+    'markdown': ('**%s**', '<u>%s</u>'),
+    'latex': (r'\textbf{%s}', r'\underline{%s}'),
+}
+_LEGENDS = {'terminal': 'Bold: best, underlined: second best.', 'text': '*: best, _: second best.'}
+
+
+class Ranked(NamedTuple):
+    """A table cell with the best (rank 0) or the second-best (rank 1) value of its column."""
+
+    text: str
+    rank: int
+
+
+Cell = str | Ranked
+
 
 class Table(NamedTuple):
-    """Table headers and rows as strings. The first column contains names, and the other columns contain numbers."""
+    """A table without any markup. The headers and the first column are names, and the other cells are numbers."""
 
     headers: Sequence[str]
-    rows: Sequence[Sequence[str]]
+    rows: Sequence[Sequence[Cell]]
+    title: str = ''
+    notes: Sequence[str] = ()
 
 
-class Style(NamedTuple):
-    """Formatting rules for a table format, such as Markdown or LaTeX.
+def render(tables: Sequence[Table], notes: Sequence[str], style: Style) -> str:
+    """Return tables and the notes on all of them as one document. In LaTeX, titles and notes are comments."""
+    form = {'markdown': format_markdown_table, 'latex': format_latex_table}.get(style, _format_text_table)
+    blocks, marks = [], _MARKS[style]
+    for table in tables:
+        rows = [[each if isinstance(each, str) else marks[each.rank] % each.text for each in row] for row in table.rows]
+        title = f'{escape_markdown(table.title)}:\n\n' if style == 'markdown' else _format_notes([table.title], style)
+        blocks.append(title * bool(table.title) + form(table.headers, rows) + _format_notes(table.notes, style))
+    if style in _LEGENDS and any(isinstance(each, Ranked) for table in tables for row in table.rows for each in row):
+        notes = [*notes, _LEGENDS[style]]
+    if style == 'latex':
+        return _format_notes(notes, style) + '\n'.join(blocks)
+    return '\n'.join([*blocks, _format_notes(notes, style)])
 
-    Attributes:
-        marks: Format strings used to highlight the best and second-best values.
-        heading: Function that returns the column header for a metric.
-        render: Function that renders the headers and rows as a string.
-    """
 
-    marks: tuple[str, str]
-    heading: Callable[[MetricEntry], str]
-    render: Callable[[Sequence[str], Sequence[Sequence[str]]], str]
+def _format_notes(notes: Iterable[str], style: Style) -> str:
+    if style == 'latex':  # a name in a note can contain a line break
+        return ''.join(f'% {line}\n' for note in notes for line in note.splitlines())
+    return ''.join(f'- {escape_markdown(note)}\n' if style == 'markdown' else f'{note}\n' for note in notes)
 
 
 def format_value(value: float, decimals: int) -> str:
@@ -57,16 +86,16 @@ def describe_infinite(evaluation: Evaluation) -> list[str]:
     return lines
 
 
-def mark_ranks(values: Mapping[str, float], metric: MetricEntry, style: Style) -> dict[str, str]:
-    """Format each method's score for a metric, highlighting the best and second-best scores.
+def mark_ranks(values: Mapping[str, float], metric: MetricEntry) -> dict[str, Cell]:
+    """Format each method's score for a metric, and mark the best and second-best scores.
 
-    Scores are ranked after rounding, so scores that look identical are tied. A single score is not highlighted.
+    Scores are ranked after rounding, so scores that look identical are tied. A single score is not marked.
     """
     shown = {name: format_value(value, metric['decimals']) for name, value in values.items()}
     numbers = {text: float(text.replace('∞', 'inf')) for text in shown.values() if text != '-'}
     ranked = sorted(numbers, key=lambda text: numbers[text], reverse=metric['direction'] == 'higher')
-    mark_of = dict(zip(ranked, style.marks, strict=False)) if len(values) > 1 else {}
-    return {name: mark_of.get(text, '%s') % text for name, text in shown.items()}
+    best = ranked[:2] if len(values) > 1 else []
+    return {name: Ranked(text, best.index(text)) if text in best else text for name, text in shown.items()}
 
 
 def heading_of(metric: MetricEntry) -> str:
@@ -74,25 +103,28 @@ def heading_of(metric: MetricEntry) -> str:
     return metric['label'] + ('↑' if metric['direction'] == 'higher' else '↓')
 
 
-def _latex_heading_of(metric: MetricEntry) -> str:
-    """Return the metric's label and direction arrow as LaTeX."""
-    return escape_latex(metric['label']) + (r'$\uparrow$' if metric['direction'] == 'higher' else r'$\downarrow$')
+def _format_text_table(headers: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
+    return format_table(headers, rows) + '\n'
 
 
 def format_markdown_table(headers: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
     """Format a Markdown table whose first column contains names and whose other columns contain numbers."""
-    head, *body = [[escape_markdown(row[0]), *row[1:]] for row in (headers, *rows)]
+    head, body = list(map(escape_markdown, headers)), [[escape_markdown(row[0]), *row[1:]] for row in rows]
     lines = [head, ['---', *(['---:'] * (len(headers) - 1))], *body]
     return ''.join(f'| {" | ".join(line)} |\n' for line in lines)
 
 
 def format_latex_table(headers: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
     """Format a LaTeX ``tabular`` whose first column contains names and whose other columns contain numbers."""
-    cells = [[escape_latex(row[0]), *row[1:]] for row in (headers, *rows)]
-    head, *body = [' & '.join(line).replace('∞', r'$\infty$') + r' \\' for line in cells]
+    cells = [list(map(escape_latex, headers)), *([escape_latex(row[0]), *map(_latex_number, row[1:])] for row in rows)]
+    head, *body = [' & '.join(line) + r' \\' for line in cells]
     lines = [f'\\begin{{tabular}}{{l{"c" * (len(headers) - 1)}}}', r'\hline', head, r'\hline', *body, r'\hline']
     macros = [CHARACTER_MACRO] if any(r'\dlvrchar' in line for line in lines) else []
     return '\n'.join([*macros, *lines, r'\end{tabular}']) + '\n'
+
+
+def _latex_number(cell: str) -> str:
+    return re.sub(r'-(?=\d)', '$-$', cell).replace('%', r'\%').replace('∞', r'$\infty$')
 
 
 def format_csv_rows(rows: Iterable[Iterable[object]]) -> str:
@@ -113,14 +145,3 @@ def escape_markdown(text: str) -> str:
     parts = MATH.split(' '.join(text.splitlines()))
     parts[::2] = [re.sub(r'[\\*`~]|(?<![^\W_])_|_(?![^\W_])', r'\\\g<0>', part) for part in parts[::2]]
     return ''.join(parts).replace('|', '\\|').replace('<', '&lt;').replace('](', ']\\(')
-
-
-def format_latex_comments(notes: Iterable[str]) -> str:
-    """Format notes as LaTeX comments, even if a name in them contains a line break."""
-    return ''.join(f'% {line}\n' for note in notes for line in note.splitlines())
-
-
-TERMINAL = Style(('\033[1m%s\033[0m', '\033[4m%s\033[0m'), heading_of, format_table)
-PLAIN = Style(('*%s*', '_%s_'), heading_of, format_table)
-MARKDOWN = Style(('**%s**', '<u>%s</u>'), heading_of, format_markdown_table)
-LATEX = Style((r'\textbf{%s}', r'\underline{%s}'), _latex_heading_of, format_latex_table)

@@ -4,20 +4,18 @@ The Markdown and LaTeX tables follow the layout of Tables 3 and 8 in the paper.
 """
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 
-from dlvr_plugin.tools.report.table_formats import (
-    Table,
-    escape_latex,
-    escape_markdown,
-    format_csv_rows,
-    format_latex_comments,
-    format_latex_table,
-    format_markdown_table,
-)
-from dlvr_plugin.tools.report.text_table import format_table
+from dlvr_plugin.tools.report.table_formats import Style, Table, format_csv_rows, render
 from dlvr_plugin.tools.survey.answers import StoredAnswer
-from dlvr_plugin.tools.survey.preference import Interval, agreement, binomial_p_value, bradley_terry, exact_interval
+from dlvr_plugin.tools.survey.preference import (
+    Interval,
+    Score,
+    agreement,
+    binomial_p_value,
+    bradley_terry,
+    exact_interval,
+)
 from dlvr_plugin.tools.survey.study import Mode, Study
 from dlvr_plugin.tools.survey.tally import Group, Reason, Tally, count_wins, expected_choice, list_exclusions
 
@@ -32,31 +30,23 @@ _ALL, _MEAN = 'all', 'Avg'
 _NONE = '–'
 
 
-def format_text(study: Study, tally: Tally) -> str:
-    """Format the complete study results for the terminal."""
-    parts = [*map(_format_group, tally.groups), *_format_scores(tally), format_notes(study, tally)]
-    return '\n\n'.join(parts) + '\n'
-
-
-def format_markdown(study: Study, tally: Tally) -> str:
-    """Format the preference rates (%) as one Markdown table per presentation mode, as in Table 8 of the paper."""
-    tables = []
-    for mode, groups in _by_mode(tally):
-        headers, rows = _paper_table(groups)
-        table = format_markdown_table([escape_markdown(each) for each in headers], rows)
-        tables.append(f'{MODE_NAMES[mode].capitalize()}:\n\n{table}')
-    return '\n'.join([*tables, format_notes(study, tally)]) + '\n'
-
-
-def format_latex(study: Study, tally: Tally) -> str:
-    """Format the preference rates (%) as one LaTeX ``tabular`` per presentation mode, as in Table 8 of the paper."""
-    comments = format_latex_comments([format_notes(study, tally)])
-    tables = []
-    for mode, groups in _by_mode(tally):
-        headers, rows = _paper_table(groups)
-        escaped = [[row[0], *(cell.replace('%', r'\%') for cell in row[1:])] for row in rows]
-        tables.append(f'% {MODE_NAMES[mode]}\n{format_latex_table([escape_latex(each) for each in headers], escaped)}')
-    return comments + '\n'.join(tables)
+def format_results(study: Study, tally: Tally, style: Style) -> str:
+    """Format all statistics as text, or the preference rates (%) of each presentation mode as Markdown or LaTeX."""
+    notes = _notes(study, tally)
+    if style in ('markdown', 'latex'):
+        modes = dict.fromkeys(group.mode for group in tally.groups)
+        by_mode = ([group for group in tally.groups if group.mode == mode] for mode in modes)
+        return render(list(map(_paper_table, by_mode)), notes, style)
+    tables = list(map(_group_table, tally.groups))
+    for names, wins in count_wins(tally):
+        if scores := bradley_terry(wins):
+            tables.append(_score_table(names, scores))
+        else:
+            notes.append(
+                f'Cannot compute Bradley-Terry scores for {", ".join(names)}. A method or a group of methods never won '
+                'or never lost against the rest, so its score would be infinite.'
+            )
+    return render(tables, notes, style)
 
 
 def format_csv(study: Study, answers: Sequence[StoredAnswer]) -> str:
@@ -90,7 +80,7 @@ _COLUMNS = [
 ]
 
 
-def format_notes(study: Study, tally: Tally) -> str:
+def _notes(study: Study, tally: Tally) -> list[str]:
     """Return the notes for the result tables: participation, exclusions, statistical methods and position bias."""
     rules = study.rules
     excluded = sum((group.excluded for group in tally.groups), Counter[Reason]())
@@ -110,14 +100,14 @@ def format_notes(study: Study, tally: Tally) -> str:
         notes.append(f'Position bias: A was chosen in {_percent_of(chose_a, len(votes))} of the valid answers.')
     if tally.same[1]:
         notes.append(f'With identical images (n = {tally.same[1]}), A was chosen in {_percent_of(*tally.same)}.')
-    return '\n'.join(notes)
+    return notes
 
 
 def _format_exclusions(excluded: Counter[Reason]) -> str:
     return ', '.join(f'{count} {_REASONS[reason]}' for reason, count in sorted(excluded.items()))
 
 
-def _format_group(group: Group) -> str:
+def _group_table(group: Group) -> Table:
     title = f'{group.pair[0]} vs. {group.pair[1]}, {MODE_NAMES[group.mode]}'
     rows = []
     for clip in (*group.clips, None):
@@ -130,7 +120,7 @@ def _format_group(group: Group) -> str:
             cells = [first, interval, second, format_p_value(binomial_p_value(num_first, num_votes))]
         rows.append([clip or _ALL, str(num_votes), str(ties), *cells])
     headers = ['clip', 'answers', 'no difference', group.pair[0], '95% interval', group.pair[1], 'p']
-    lines = [title, format_table(headers, rows)]
+    lines = []
     if (bootstrap := group.interval_of_participants()) is not None:
         lines.append(f'Bootstrap interval over participants: {_format_interval(bootstrap)}.')
     if (found := agreement(group.questions())) is not None:
@@ -138,29 +128,13 @@ def _format_group(group: Group) -> str:
         lines.append(f"Pairwise agreement between participants: {100 * found.observed:.1f}%, Fleiss' kappa {kappa}.")
     if excluded := _format_exclusions(group.excluded):
         lines.append(f'Excluded answers: {excluded}.')
-    return '\n'.join(lines)
+    return Table(headers, rows, title, lines)
 
 
-def _format_scores(tally: Tally) -> Iterator[str]:
-    for names, wins in count_wins(tally):
-        scores = bradley_terry(wins)
-        if scores is None:
-            yield (
-                f'Cannot compute Bradley-Terry scores for {", ".join(names)}. A method or a group of methods never won '
-                'or never lost against the rest, so its score would be infinite.'
-            )
-            continue
-        ranked = sorted(zip(names, scores, strict=True), key=lambda each: -each[1].score)
-        rows = [
-            [name, f'{each.score:+.3f}', f'{each.interval.low:+.3f} to {each.interval.high:+.3f}']
-            for name, each in ranked
-        ]
-        yield format_table(['Bradley-Terry', 'score', '95% interval'], rows)
-
-
-def _by_mode(tally: Tally) -> Iterator[tuple[Mode, list[Group]]]:
-    for mode in dict.fromkeys(group.mode for group in tally.groups):
-        yield mode, [group for group in tally.groups if group.mode == mode]
+def _score_table(names: Sequence[str], scores: Sequence[Score]) -> Table:
+    ranked = sorted(zip(names, scores, strict=True), key=lambda each: -each[1].score)
+    rows = [[name, f'{score:+.3f}', f'{low:+.3f} to {high:+.3f}'] for name, (score, (low, high)) in ranked]
+    return Table(['Bradley-Terry', 'score', '95% interval'], rows)
 
 
 def _paper_table(groups: Sequence[Group]) -> Table:
@@ -180,7 +154,7 @@ def _paper_table(groups: Sequence[Group]) -> Table:
             interval = exact_interval(num_votes - num_first if is_second else num_first, num_votes)
             cells = [_NONE if share is None else f'{share:.1f}' for share in (*shares, mean)]
             rows.append([name, *cells, _format_interval(interval) if num_votes else _NONE])
-    return Table(['Method', *clips, _MEAN, 'Pooled 95% CI'], rows)
+    return Table(['Method', *clips, _MEAN, 'Pooled 95% CI'], rows, MODE_NAMES[groups[0].mode].capitalize())
 
 
 def _format_interval(interval: Interval) -> str:

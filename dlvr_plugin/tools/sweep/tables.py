@@ -1,27 +1,21 @@
 """Sweep result tables in the style of the paper's Table 4, formatted as text, Markdown, LaTeX or CSV."""
 
 import math
-import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import Literal
 
 from dlvr_plugin.runs.evaluation.protocol import format_protocol
 from dlvr_plugin.tools.report.table_formats import (
-    LATEX,
-    MARKDOWN,
-    PLAIN,
-    TERMINAL,
+    Cell,
     Style,
     Table,
-    escape_markdown,
     format_csv_rows,
-    format_latex_comments,
-    format_latex_table,
-    format_markdown_table,
     format_value,
+    heading_of,
     mark_ranks,
+    render,
 )
-from dlvr_plugin.tools.report.text_table import format_table
 from dlvr_plugin.tools.scoring.evaluation_file import MetricEntry
 from dlvr_plugin.tools.sweep.results import SweepResults, choose_metrics
 from dlvr_plugin.tools.sweep.statistics import MIN_VALUES, Estimate
@@ -76,38 +70,12 @@ def collect_table(
     )
 
 
-def format_terminal(content: TableContent, *, styled: bool) -> str:
-    """Format the means, confidence intervals and differences from the reference for a terminal.
-
-    If ``styled`` is True, the best value is bold and the second best is underlined. Otherwise, they are marked with
-    ``*`` and ``_``.
-    """
-    tables = _tables(content, TERMINAL if styled else PLAIN)
-    marks = f'{"Bold" if styled else "*"}: best, {"underlined" if styled else "_"}: second best.'
-    return '\n\n'.join([*(format_table(*table) for table in tables), '\n'.join([*_notes(content), marks])]) + '\n'
+def format_sweep(content: TableContent, style: Style | Literal['csv']) -> str:
+    """Format the means, the confidence intervals and the differences from the reference."""
+    return _format_csv(content) if style == 'csv' else render(_tables(content), _notes(content), style)
 
 
-def format_plain(content: TableContent) -> str:
-    """Format the tables as plain text without ANSI styles."""
-    return format_terminal(content, styled=False)
-
-
-def format_markdown(content: TableContent) -> str:
-    """Format the tables as Markdown, followed by a list of notes."""
-    tables = [format_markdown_table(*table) for table in _tables(content, MARKDOWN)]
-    return '\n'.join(tables) + '\n' + ''.join(f'- {escape_markdown(note)}\n' for note in _notes(content))
-
-
-def format_latex(content: TableContent) -> str:
-    """Format each table as a LaTeX ``tabular``, with the notes as comments."""
-    tables = []
-    for headers, rows in _tables(content, LATEX):
-        signed = [[row[0], *(re.sub(r'-(?=\d)', '$-$', cell) for cell in row[1:])] for row in rows]
-        tables.append(format_latex_table(headers, signed))
-    return format_latex_comments(_notes(content)) + '\n'.join(tables)
-
-
-def format_csv(content: TableContent) -> str:
+def _format_csv(content: TableContent) -> str:
     """Format the results as CSV with one row per case, clip and metric.
 
     The clip column is empty in rows that cover all clips. Missing values are also left empty.
@@ -127,26 +95,17 @@ def format_csv(content: TableContent) -> str:
     return format_csv_rows(rows)
 
 
-FORMATS: Mapping[str, tuple[str, Callable[[TableContent], str]]] = {
-    'text': ('table.txt', format_plain),
-    'markdown': ('table.md', format_markdown),
-    'latex': ('table.tex', format_latex),
-    'csv': ('table.csv', format_csv),
-}
-"""The output file name and the formatting function for each table format."""
-
-
 def _numbers(estimate: Estimate | None) -> list[float | None]:
     value, interval = estimate or (math.nan, None)
     return [None if math.isnan(number) else float(number) for number in (value, *(interval or (math.nan, math.nan)))]
 
 
-def _tables(content: TableContent, style: Style) -> list[Table]:
+def _tables(content: TableContent) -> list[Table]:
     """Return the result tables: per-clip means (optional), overall means, confidence intervals and differences."""
-    metrics = [style.heading(metric) for metric in content.metrics.values()]
+    metrics = [heading_of(metric) for metric in content.metrics.values()]
     title = f'mean of {content.num_clips} clips' if content.by_clip else 'Case'
     tables = [
-        Table([title, 'runs', *metrics], _mean_rows(content, summaries, style))
+        Table([title, 'runs', *metrics], _mean_rows(content, summaries))
         for title, summaries in [*content.by_clip.items(), (title, content.summaries)]
     ]
     intervals, differences = [], []
@@ -170,17 +129,17 @@ def _difference_row(content: TableContent, name: str, differences: Mapping[str, 
     return [name, *(_format_difference(*change) for change in changes)]
 
 
-def _mean_rows(content: TableContent, summaries: Mapping[str, CaseSummary], style: Style) -> list[list[str]]:
+def _mean_rows(content: TableContent, summaries: Mapping[str, CaseSummary]) -> list[list[Cell]]:
     """Return one table row per sweep configuration, containing its name, number of runs and mean scores.
 
     Only configurations whose runs have all been evaluated are ranked.
     """
-    columns = []
+    columns: list[dict[str, Cell]] = []
     for name, metric in content.metrics.items():
         means = {case: summary.means[name].value for case, summary in summaries.items() if summary.means}
         shown = {case: format_value(mean, metric['decimals']) for case, mean in means.items()}
         complete = {case: mean for case, mean in means.items() if summaries[case].is_whole}
-        columns.append(shown | mark_ranks(complete, metric, style))
+        columns.append({**shown, **mark_ranks(complete, metric)})
     return [
         [case, _format_runs(summary), *(column.get(case, _NONE) for column in columns)]
         for case, summary in summaries.items()

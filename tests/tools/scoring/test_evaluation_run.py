@@ -17,7 +17,7 @@ from dlvr_plugin.metrics.lpips_distance import LpipsDistance
 from dlvr_plugin.metrics.tof import tof
 from dlvr_plugin.runs.evaluation.json_text import format_json
 from dlvr_plugin.runs.evaluation.protocol import Protocol
-from dlvr_plugin.tools.report.evaluation_tables import format_latex, format_markdown, format_terminal
+from dlvr_plugin.tools.report.evaluation_tables import format_evaluation
 from dlvr_plugin.tools.report.tradeoff import list_findings
 from dlvr_plugin.tools.scoring import parts
 from dlvr_plugin.tools.scoring.evaluation_file import read_evaluation
@@ -151,7 +151,7 @@ def test_infinite_psnr_is_reported_and_excluded_from_the_mean(folders):
     assert clip_result['mean']['psnr'] == pytest.approx(np.mean([clip_result['frames']['psnr'][t] for t in (2, 4)]))
     assert all(math.isfinite(each['mean']['psnr']) for each in found['methods'].values())
     for text in (
-        *(form(found) for form in (format_terminal, format_markdown, format_latex)),
+        *(format_evaluation(found, style) for style in ('terminal', 'markdown', 'latex')),
         *list_findings(found, []),
     ):
         assert re.search('PSNR is infinite.*weak.* 1 of 15', text)
@@ -252,7 +252,7 @@ def test_custom_metric_is_computed_and_shown_in_tables(folders, monkeypatch):
     expected = np.mean([frame.mean() for frame in read_frames(folders / 'strong', 'b')[2:-2]]) + 8
     assert found['methods']['strong']['mean']['brightness'] == pytest.approx(expected)
     assert found['protocol'] == {'skip_frames': 2, 'average': 'clip', 'crop_border': 8, 'color_space': 'rgb'}
-    assert 'Brightness↓' in format_markdown(found)
+    assert 'Brightness↓' in format_evaluation(found, 'markdown')
 
 
 def test_nan_values_can_be_excluded(folders, monkeypatch, host_log):

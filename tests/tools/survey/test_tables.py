@@ -6,7 +6,7 @@ import pytest
 
 from dlvr_plugin.tools.report.figure_style import save_figure
 from dlvr_plugin.tools.survey.preference_figure import draw_preferences
-from dlvr_plugin.tools.survey.tables import format_csv, format_latex, format_markdown, format_text
+from dlvr_plugin.tools.survey.tables import format_csv, format_results
 from dlvr_plugin.tools.survey.tally import count_answers
 from tests.tools.survey.helpers import plain_study, simulate
 
@@ -28,7 +28,7 @@ def table_8():
 
 def test_markdown_matches_layout_of_paper_table_8(table_8):
     study, _, tally = table_8
-    lines = format_markdown(study, tally).splitlines()
+    lines = format_results(study, tally, 'markdown').splitlines()
     rows = [[cell.strip() for cell in line.strip('|').split('|')] for line in lines if line.startswith('|')]
     assert rows[0][:-1] == ['Method', *DVD, 'Avg']
     assert '95%' in rows[0][-1]
@@ -44,16 +44,16 @@ def test_markdown_matches_layout_of_paper_table_8(table_8):
 
 def test_latex_numbers_match_markdown(table_8):
     study, _, tally = table_8
-    numbers = re.findall(r'\d+\.\d', format_latex(study, tally).split('\\hline', 1)[1])
-    assert numbers == re.findall(r'\d+\.\d', ''.join(format_markdown(study, tally).split('\n\n')[1]))
-    assert r'95\%' in format_latex(study, tally)
-    lines = [line for line in format_latex(study, tally).splitlines() if not line.startswith('%')]
+    numbers = re.findall(r'\d+\.\d', format_results(study, tally, 'latex').split('\\hline', 1)[1])
+    assert numbers == re.findall(r'\d+\.\d', ''.join(format_results(study, tally, 'markdown').split('\n\n')[1]))
+    assert r'95\%' in format_results(study, tally, 'latex')
+    lines = [line for line in format_results(study, tally, 'latex').splitlines() if not line.startswith('%')]
     assert not [line for line in lines if re.search(r'(?<!\\)%', line)]
 
 
 def test_terminal_output_includes_all_statistics(table_8):
     study, _, tally = table_8
-    text = format_text(study, tally)
+    text = format_results(study, tally, 'text')
     num_first, num_votes = tally.groups[0].count('0003')
     assert re.search(rf'0003 +{num_votes} +0 +{100 * num_first / num_votes:.1f}% +\d+\.\d to \d+\.\d%', text)
     for part in ('< 0.0001', 'over participants', "Fleiss' kappa", '30 invited', 'seed 0'):
@@ -63,19 +63,19 @@ def test_terminal_output_includes_all_statistics(table_8):
 
 def test_bradley_terry_scores_are_reported_for_connected_methods():
     study = plain_study((('A', 'B'), ('B', 'C'), ('A', 'C')), ('walk',))
-    text = format_text(study, count_answers(study, simulate(study, lambda _: 0.7, seed=0)))
+    text = format_results(study, count_answers(study, simulate(study, lambda _: 0.7, seed=0)), 'text')
     table = text[text.index('Bradley-Terry') :]
     assert [line.split()[0] for line in table.splitlines()[2:5]] == ['A', 'B', 'C']
-    text = format_text(study, count_answers(study, simulate(study, lambda _: 1.0, seed=0)))
+    text = format_results(study, count_answers(study, simulate(study, lambda _: 1.0, seed=0)), 'text')
     assert re.search('Bradley-Terry .*A, B, C.*infinite', text)
 
 
 def test_tables_handle_study_without_answers():
     study = plain_study((('A', 'B'),), ('walk',))
     tally = count_answers(study, [])
-    assert 'walk  0' in format_text(study, tally)
-    assert '–' in format_markdown(study, tally)
-    assert ' 0 started' in format_latex(study, tally)
+    assert 'walk  0' in format_results(study, tally, 'text')
+    assert '–' in format_results(study, tally, 'markdown')
+    assert ' 0 started' in format_results(study, tally, 'latex')
 
 
 def test_csv_has_one_row_per_answer():
@@ -93,11 +93,18 @@ def test_csv_has_one_row_per_answer():
 def test_special_characters_are_escaped_in_latex_and_markdown():
     study = plain_study((('a_b & 50%', 'x|y'),), ('c_1|2',))
     tally = count_answers(study, simulate(study, lambda _: 0.5, seed=0))
-    assert r'a\_b \& 50\%' in format_latex(study, tally)
-    assert r'c\_1$|$2' in format_latex(study, tally)
-    assert r'x\|y' in format_markdown(study, tally)
-    assert r'c\_1' not in format_markdown(study, tally)
-    assert r'c_1\|2' in format_markdown(study, tally)
+    assert r'a\_b \& 50\%' in format_results(study, tally, 'latex')
+    assert r'c\_1$|$2' in format_results(study, tally, 'latex')
+    assert r'x\|y' in format_results(study, tally, 'markdown')
+    assert r'c\_1' not in format_results(study, tally, 'markdown')
+    assert r'c_1\|2' in format_results(study, tally, 'markdown')
+
+
+def test_clip_names_are_escaped_once():
+    study = plain_study((('A', 'B'),), ('<i>*clip',))
+    tally = count_answers(study, [])
+    assert r'| &lt;i>\*clip |' in format_results(study, tally, 'markdown')
+    assert '& $<$i$>$*clip &' in format_results(study, tally, 'latex')
 
 
 def test_preference_figure_plots_rate_per_clip_and_overall(table_8, tmp_path):

@@ -7,7 +7,7 @@ import pytest
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.runs.evaluation.json_text import format_json
 from dlvr_plugin.tools.sweep.results import read_results
-from dlvr_plugin.tools.sweep.tables import collect_table, format_csv, format_latex, format_markdown, format_terminal
+from dlvr_plugin.tools.sweep.tables import collect_table, format_sweep
 from tests.tools.sweep.made_sweeps import PROTOCOL, add_measured, make_evaluation, make_sweep
 
 # The cases differ by the same amount on every clip, so only the seeds affect the intervals of the differences. With
@@ -59,18 +59,18 @@ def table_of(sweep, **options):
 
 
 def test_plain_text_table_matches_expected_output(sweep):
-    assert format_terminal(table_of(sweep), styled=False) == TEXT
+    assert format_sweep(table_of(sweep), 'text') == TEXT
 
 
 def test_terminal_table_highlights_best_and_second_best_values(sweep):
-    text = format_terminal(table_of(sweep), styled=True)
+    text = format_sweep(table_of(sweep), 'terminal')
     assert '\033[1m27.00\033[0m' in text
     assert '\033[4m26.50\033[0m' in text
     assert 'Bold: best, underlined: second best.' in text
 
 
 def test_markdown_table_highlights_best_values_and_escapes_pipes(sweep):
-    lines = format_markdown(table_of(sweep, metrics=['psnr'])).splitlines()
+    lines = format_sweep(table_of(sweep, metrics=['psnr']), 'markdown').splitlines()
     assert lines[:7] == [
         '| Case | runs | PSNR↑ |',
         '| --- | ---: | ---: |',
@@ -86,7 +86,7 @@ def test_markdown_table_highlights_best_values_and_escapes_pipes(sweep):
 
 
 def test_latex_table_highlights_best_values_and_escapes_special_characters(sweep):
-    text = format_latex(table_of(sweep, metrics=['lpips']))
+    text = format_sweep(table_of(sweep, metrics=['lpips']), 'latex')
     assert text.startswith('% Means ')
     assert '\\begin{tabular}{lcc}\n\\hline\nCase & runs & LPIPS$\\downarrow$ \\\\\n\\hline\n' in text
     assert 'Ours & 2 & \\textbf{0.200} \\\\\n' in text
@@ -99,14 +99,14 @@ def test_case_names_are_escaped_in_rows_and_headings(tmp_path):
     sweep = make_sweep(tmp_path, ['<b>a|b', 'c_d'], seeds=[0])
     for case in ('<b>a|b', 'c_d'):
         add_measured(sweep, case, 0, {'psnr': [25, 26]})
-    text = format_markdown(table_of(sweep))
+    text = format_sweep(table_of(sweep), 'markdown')
     assert '| &lt;b>a\\|b | 1 |' in text
     assert '| Difference from &lt;b>a\\|b | PSNR↑ |' in text
-    assert 'Difference from c\\_d & PSNR$\\uparrow$' in format_latex(table_of(sweep, reference='c_d'))
+    assert 'Difference from c\\_d & PSNR$\\uparrow$' in format_sweep(table_of(sweep, reference='c_d'), 'latex')
 
 
 def test_csv_has_one_row_per_case_clip_and_metric(sweep):
-    rows = list(csv.DictReader(io.StringIO(format_csv(table_of(sweep, per_clip=True)))))
+    rows = list(csv.DictReader(io.StringIO(format_sweep(table_of(sweep, per_clip=True), 'csv'))))
     assert len(rows) == 4 * (1 + 3) * 2
     found = {(row['case'], row['clip'], row['metric']): row for row in rows}
     ours = found['Ours', '', 'lpips']
@@ -119,7 +119,7 @@ def test_csv_has_one_row_per_case_clip_and_metric(sweep):
 
 
 def test_per_clip_option_adds_table_for_each_clip(sweep):
-    text = format_terminal(table_of(sweep, per_clip=True), styled=False)
+    text = format_sweep(table_of(sweep, per_clip=True), 'text')
     assert text.startswith(
         'clip0       runs    PSNR↑    LPIPS↓\n'
         '----------  ------  -------  -------\n'
@@ -130,7 +130,7 @@ def test_per_clip_option_adds_table_for_each_clip(sweep):
 
 
 def test_table_preserves_metric_order_and_rejects_unknown_metrics(sweep):
-    assert format_terminal(table_of(sweep, metrics=['lpips', 'psnr']), styled=False).splitlines()[0].split() == [
+    assert format_sweep(table_of(sweep, metrics=['lpips', 'psnr']), 'text').splitlines()[0].split() == [
         'Case', 'runs', 'LPIPS↓', 'PSNR↑'
     ]  # fmt: skip
     with pytest.raises(InvalidValueError, match='--metrics: lpip .*psnr, lpips. Did you mean lpips'):
@@ -142,13 +142,13 @@ def test_table_notes_warn_about_single_seed_or_clip(tmp_path):
     for seed in range(3):
         for case in ('x', 'y'):
             add_measured(sweep, case, seed, {'psnr': [25 + seed]})
-    text = format_terminal(table_of(sweep), styled=False)
+    text = format_sweep(table_of(sweep), 'text')
     assert 'Single clip' in text
     assert '\nx             25.00 to 27.00\n' in text
 
     sweep = make_sweep(tmp_path / 'b', ['x'], seeds=[0])
     add_measured(sweep, 'x', 0, {'psnr': [25, 26]})
-    text = format_terminal(table_of(sweep), styled=False)
+    text = format_sweep(table_of(sweep), 'text')
     assert '\nx             -\n' in text
     assert 'Single run' not in text
     assert 'at least 3' in text
@@ -169,10 +169,10 @@ def test_infinite_values_are_shown(tmp_path):
     sweep = make_sweep(tmp_path, ['x', 'y', 'z'], seeds=[0])
     for case, value in (('x', math.inf), ('y', 30), ('z', math.inf)):
         add_measured(sweep, case, 0, {'psnr': [value, 30, 30]})
-    text = format_terminal(table_of(sweep), styled=False)
+    text = format_sweep(table_of(sweep), 'text')
     assert '\nx     1     *∞*\n' in text
     assert '\ny                  -∞\nz                  -\n' in text
-    assert 'x & 1 & \\textbf{$\\infty$} \\\\' in format_latex(table_of(sweep))
+    assert 'x & 1 & \\textbf{$\\infty$} \\\\' in format_sweep(table_of(sweep), 'latex')
 
 
 def test_at_equal_flag_compares_results_at_matched_metric_value(tmp_path):
@@ -189,20 +189,20 @@ def test_at_equal_flag_compares_results_at_matched_metric_value(tmp_path):
             add_measured(sweep, case, seed, {'psnr': [psnr - 1, psnr + 1], 'lpips': [lpips, lpips]})
     content = table_of(sweep, at_equal='lpips')
     # At an LPIPS of 0.25, the interpolated PSNR of Adv is (25 + 27) / 2 = 26.
-    text = format_terminal(content, styled=False)
+    text = format_sweep(content, 'text')
     assert (
         'Difference from Ours@1 at equal lpips  PSNR↑                   LPIPS↓\n'
         '-------------------------------------  ----------------------  ------\n'
         'Adv                                    -1.00 (-1.00 to -1.00)  -\n\n'
     ) in text
     assert 'At equal lpips' in text
-    last = list(csv.DictReader(io.StringIO(format_csv(content))))[-1]
+    last = list(csv.DictReader(io.StringIO(format_sweep(content, 'csv'))))[-1]
     assert (last['case'], last['metric'], last['reference'], last['at_equal']) == ('Adv', 'psnr', 'Ours@1', 'lpips')
     assert float(last['difference']) == pytest.approx(-1)
-    assert '| Adv | -1.00 (-1.00 to -1.00) | - |' in format_markdown(content)
+    assert '| Adv | -1.00 (-1.00 to -1.00) | - |' in format_sweep(content, 'markdown')
     # With the roles swapped, the LPIPS of Adv@1 is below the range of the Ours series.
-    assert 'Ours                                  -      -' in format_terminal(
-        table_of(sweep, at_equal='lpips', reference='Adv@1'), styled=False
+    assert 'Ours                                  -      -' in format_sweep(
+        table_of(sweep, at_equal='lpips', reference='Adv@1'), 'text'
     )
 
 
