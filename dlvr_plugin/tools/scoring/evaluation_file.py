@@ -1,8 +1,7 @@
 """The ``metrics.json`` format, which stores the per-frame results and the protocol of an evaluation."""
 
 import math
-from collections.abc import Iterable, Iterator, Mapping
-from itertools import product
+from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, cast
 
@@ -153,8 +152,6 @@ def check_method_names(names: Iterable[str]) -> None:
 def read_evaluation(folder: str | Path) -> Evaluation:
     """Read the ``metrics.json`` file from an output folder of ``dlvr evaluate --out``.
 
-    Units and notes get their current wording, so that results from different versions remain comparable.
-
     Raises:
         DataError: If the file is missing, is not a regular file, is corrupt, has invalid content, or has a different
             format version.
@@ -191,43 +188,11 @@ def check_evaluation(content: Any) -> None:
         reading = source.get('reading', {})
         if read_content({name: reading}, dict[str, VideoReading], is_strict=False)[name].to_store() != reading:
             raise DataError(f'sources.{name}.reading: unknown settings in {reading}')
-    for problem in _find_contradictions(content):
-        raise DataError(problem)
-
-
-def _find_contradictions(evaluation: Evaluation) -> Iterator[str]:
-    """Yield an error message for each internal inconsistency in a ``metrics.json`` file.
-
-    For example, each restoration method must have results for exactly the metrics, clips and frames listed in the file.
-    """
-    clips = evaluation['clips']
-    for clip, entry in clips.items():
-        if ('sha256' in entry) != ('gt_root' in evaluation):
-            yield f'clips.{clip}.sha256 and gt_root must either both be present or both be absent'
-    for where, section, expected in _list_sections(evaluation):
-        if section.keys() != expected.keys():
-            yield f'{where}: expected {", ".join(expected) or "nothing"}, got {", ".join(section) or "nothing"}'
-    for (method, result), clip in product(evaluation['methods'].items(), clips):
-        for metric, values in result['clips'][clip]['frames'].items():
-            if len(values) != (number := len(clips[clip]['frames'])):
-                where = f'methods.{method}.clips.{clip}.frames.{metric}'
-                yield f'{where}: expected {number} values, got {len(values)}'
-
-
-def _list_sections(evaluation: Evaluation) -> Iterator[tuple[str, Mapping[str, Any], Mapping[str, Any]]]:
-    """Iterate over the dicts in ``metrics.json`` that are keyed by clip or metric name, so their keys can be validated.
-
-    Yields:
-        Tuples of the dict's key path, the dict itself, and a mapping with the expected keys.
-    """
-    metrics, clips = evaluation['metrics'], evaluation['clips']
-    if 'input' in evaluation:
-        yield 'input.clips', evaluation['input']['clips'], clips
-    for method, result in evaluation['methods'].items():
-        where = f'methods.{method}'
-        yield f'{where}.clips', result['clips'], clips
-        yield f'{where}.mean', result['mean'], metrics
-        yield f'{where}.intervals', result.get('intervals', metrics), metrics
-        for clip, clip_result in result['clips'].items():
-            yield f'{where}.clips.{clip}.mean', clip_result['mean'], metrics
-            yield f'{where}.clips.{clip}.frames', clip_result['frames'], metrics
+    metrics = content['metrics']
+    lengths = {clip: dict.fromkeys(metrics, len(entry['frames'])) for clip, entry in content['clips'].items()}
+    for name, method in content['methods'].items():  # otherwise, a mean would be shown for other clips than its own
+        clips = method['clips']
+        found = {clip: {metric: len(each) for metric, each in clips[clip]['frames'].items()} for clip in clips}
+        means = [method['mean'], method.get('intervals', metrics), *(result['mean'] for result in clips.values())]
+        if found != lengths or any(each.keys() != metrics.keys() for each in means):
+            raise DataError(f'methods.{name} does not have values for exactly the listed clips, frames and metrics')

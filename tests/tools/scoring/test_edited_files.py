@@ -85,9 +85,9 @@ def test_fuzzed_metrics_json_raises_only_data_error(evaluated, tmp_path, seed, c
         (('metrics', 'psnr', 'direction'), 'up', "metrics.psnr.direction: .* 'higher' or 'lower', got 'up'"),
         (('methods', 'first'), [], r'methods.first: .* a valid dictionary, got \[\]'),
         (('methods', 'first', 'mean', 'psnr'), 'high', 'methods.first.mean.psnr: .* a valid number'),
-        (('methods', 'first', 'clips', 'a', 'frames', 'psnr'), [1, 2], 'frames.psnr: expected 3 .*got 2'),
+        (('methods', 'first', 'clips', 'a', 'frames', 'psnr'), [1, 2], 'methods.first .*listed clips, frames'),
         (('methods', 'first', 'clips', 'a', 'frames', 'psnr', 1), '2', "frames.psnr.1: .* a valid number, got '2'"),
-        (('methods', 'first', 'mean'), {'psnr': 1}, 'methods.first.mean: expected psnr, tof, got psnr'),
+        (('methods', 'first', 'mean'), {'psnr': 1}, 'methods.first .*and metrics'),
         (('clips', 'a', 'size'), [24, 0], 'clips.a.size.1: .* greater than or equal to 1, got 0'),
     ],
 )
@@ -107,8 +107,8 @@ def test_missing_required_keys_are_rejected(evaluated):
     for keys in places_in(content):
         if (
             isinstance(keys[-1], str)
-            and 'sha256' not in keys[:-1]
-            and keys[0] not in ('protocol', 'versions', 'format')
+            and 'sha256' not in keys
+            and keys[0] not in ('protocol', 'versions', 'format', 'gt_root')
         ):
             edited = copy.deepcopy(content)
             section = edited
