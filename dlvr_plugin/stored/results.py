@@ -1,5 +1,7 @@
 """The evaluations, sweeps and interrupted restoration jobs of earlier releases."""
 
+import filecmp
+import time
 from pathlib import Path
 from typing import Any
 
@@ -48,6 +50,25 @@ def pin_recipes(section: Any) -> None:
         section = list(section.values())
     for each in section if isinstance(section, list) else ():
         pin_recipes(each)
+
+
+def has_newer_weights(experiment: Path, total_iter: int, results: Path, metrics: Path) -> bool:
+    """Return True if a run was retrained, or its weights were replaced, after a sweep wrote its ``metrics`` file.
+
+    Sweeps up to 0.6 recorded no checksums of the weights. File times alone are no proof, because copying resets them.
+    """
+    final, numbered = (experiment / f'models/net_g_{name}.pth' for name in ('latest', total_iter))
+    trained, tested = _last_start(experiment), _last_start(results)
+    if final.is_file() and final.stat().st_mtime > (written := metrics.stat().st_mtime):
+        if numbered.is_file() and not filecmp.cmp(final, numbered, shallow=False):
+            return True
+        tested = tested or time.strftime('%Y%m%d_%H%M%S', time.localtime(written))
+    return bool(tested) and trained > tested
+
+
+def _last_start(folder: Path) -> str:
+    """Return the latest time in the names of BasicSR's logs, or an empty string if there are none."""
+    return max((log.stem[-15:] for log in folder.glob(f'*_{"[0-9]" * 8}_{"[0-9]" * 6}.log')), default='')
 
 
 def upgrade_plan(content: dict[str, Any]) -> None:

@@ -6,9 +6,8 @@ from typing import Any
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.typed_values import plain
-from dlvr_plugin.method.recipes.choice import RecipeArguments, choose_recipe
 from dlvr_plugin.options.given_options import Difference, find_differences
-from dlvr_plugin.options.problems import format_report, value_at
+from dlvr_plugin.options.problems import format_report
 from dlvr_plugin.tools.sweep.sweep_folder import FILE_NAME, Run, Sweep, read_sweep
 from dlvr_plugin.weights.training_state import states_in
 
@@ -49,20 +48,10 @@ def join_recorded(sweep: Sweep) -> Sweep:
 
 def changes_of(before: Mapping[str, Any], after: Mapping[str, Any]) -> list[Difference]:
     """Return the differences between two sets of training options that affect the training result."""
-    found = find_differences(*(plain(each) for each in (before, after)))
-    differences = [each for each in found if not _pins_recipe(each, before)]
+    differences = find_differences(plain(before), plain(after))
     return [each for each in differences if each.on_resume.rule != 'free' or _sets_initial_weights(each)]
 
 
 def _sets_initial_weights(change: Difference) -> bool:
     """Return True for an option that a resumed run ignores, but that would make new runs incomparable with it."""
     return change.key[0] == 'path' or change.key == ('network_t', 'color_init_scale')
-
-
-def _pins_recipe(change: Difference, before: Mapping[str, Any]) -> bool:
-    """Return True if a change only names the recipe that the other options of a loss already select."""
-    loss = value_at(before, change.key[:-1]) or {}
-    if change.key[-1] != 'recipe' or change.before is not None or loss.get('type') != 'LearnedPerceptualLoss':
-        return False
-    given = {name: loss[name] for name in RecipeArguments._fields if name in loss}
-    return bool(change.after == choose_recipe(RecipeArguments(**given, deepest_layer=max(loss.get('layers') or [0]))))

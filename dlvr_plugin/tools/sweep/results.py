@@ -131,7 +131,7 @@ def different_versions(evaluations: Iterable[Evaluation]) -> list[str]:
 def _settings(evaluation: Evaluation) -> Mapping[str, Any]:
     """Return the evaluation settings to compare between runs.
 
-    Warnings about truncated videos are excluded, because their wording differs between versions.
+    Warnings about truncated videos are excluded, because ``_gt_signature`` compares the frames themselves.
     """
     return {name: value for name, value in evaluation['protocol'].items() if name != 'cut_videos'}
 

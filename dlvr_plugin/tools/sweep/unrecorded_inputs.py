@@ -1,13 +1,12 @@
-"""Checks the sweep results that have no fingerprints of their weights and test sets."""
+"""Checks the sweep results whose fingerprints are missing, against the checksums in their ``metrics.json``."""
 
-import filecmp
-import time
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.stored.results import has_newer_weights
 from dlvr_plugin.tools.scoring.evaluated_clips import EvaluatedClips, check_remaining
 from dlvr_plugin.tools.scoring.evaluation_file import GROUND_TRUTH, read_evaluation
 from dlvr_plugin.tools.sweep.fingerprints import selected_clips
@@ -21,8 +20,9 @@ def find_unrecorded_change(
     file = sweep.metrics_file(run, iteration)
     if not file.exists():
         return 'its evaluation is incomplete'
-    if _has_newer_weights(sweep, run, file):
-        return f'the weights in {sweep.experiment_folder(run)} are newer'
+    experiment = sweep.experiment_folder(run)
+    if has_newer_weights(experiment, run.options['train']['total_iter'], sweep.root / 'results' / run.name, file):
+        return f'the weights in {experiment} are newer'
     try:
         evaluation = read_evaluation(file)
     except DataError:  # reported by the commands that read the scores
@@ -41,22 +41,3 @@ def find_unrecorded_change(
             if not len(selected) - len(clips.nested_videos) <= len(evaluation['clips']) <= len(selected):
                 return f'the clips in {gt} have changed'
     return None
-
-
-def _has_newer_weights(sweep: Sweep, run: Run, metrics: Path) -> bool:
-    """Return True if the weights were retrained or replaced. File times do not prove it, as copying resets them."""
-    experiment = sweep.experiment_folder(run)
-    final, numbered = (
-        experiment / f'models/net_g_{name}.pth' for name in ('latest', run.options['train']['total_iter'])
-    )
-    trained, tested = _last_start(experiment), _last_start(sweep.root / 'results' / run.name)
-    if final.is_file() and final.stat().st_mtime > (written := metrics.stat().st_mtime):
-        if numbered.is_file() and not filecmp.cmp(final, numbered, shallow=False):
-            return True
-        tested = tested or time.strftime('%Y%m%d_%H%M%S', time.localtime(written))
-    return bool(tested) and trained > tested
-
-
-def _last_start(folder: Path) -> str:
-    """Return the latest time in the names of BasicSR's logs, or an empty string if there are none."""
-    return max((log.stem[-15:] for log in folder.glob(f'*_{"[0-9]" * 8}_{"[0-9]" * 6}.log')), default='')

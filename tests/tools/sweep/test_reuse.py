@@ -4,7 +4,6 @@ from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import InUseError
 from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside, lock_inside
 from dlvr_plugin.tools.sweep.cases import make_plan
-from dlvr_plugin.tools.sweep.recorded_runs import changes_of
 from dlvr_plugin.tools.sweep.reuse import find_reusable, reuse
 from dlvr_plugin.tools.sweep.run_state import is_trained
 from dlvr_plugin.tools.sweep.sweep_file import read_sweep_file
@@ -106,12 +105,3 @@ def test_second_task_of_a_job_array_is_pointed_to_the_cluster_flag(clip_root, mo
     with FolderLock(lock_inside(folder), folder):
         assert main(['sweep', 'run', str(write_tiny_sweep(clip_root, name='old'))]) == 1
     assert '--cluster slurm' in host_log[-1]
-
-
-@pytest.mark.parametrize(
-    ('other', 'recipe', 'count'), [({}, 'antialiased', 0), ({'start': 'bundled'}, 'antialiased', 1), ({}, 'texture', 1)]
-)
-def test_naming_the_recipe_in_use_is_not_a_change(other, recipe, count):
-    loss = {'type': 'LearnedPerceptualLoss', **other}
-    runs = ({'model_type': 'SRModel', 'train': {'perceptual_opt': each}} for each in (loss, loss | {'recipe': recipe}))
-    assert len(changes_of(*runs)) == count
