@@ -38,10 +38,7 @@ def draw_curves(runs: Mapping[str, Mapping[str, Series]], tags: Sequence[str], *
     Raw values are drawn as faint lines and smoothed values as bold lines. For runs with multiple seeds, the bold line
     is the mean across seeds and a shaded band shows the min-max range. ``runs`` is keyed by run name and then by tag.
     Runs that did not log a tag are omitted from that subplot. ``smoothing`` is the decay factor of the exponential
-    moving average.
-
-    Raises:
-        ValueError: If ``smoothing`` is not in [0, 1).
+    moving average, in [0, 1).
     """
     num_columns = 2 if len(tags) in (2, 4) else min(3, len(tags))
     num_rows = math.ceil(len(tags) / num_columns)

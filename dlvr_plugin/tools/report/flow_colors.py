@@ -3,22 +3,15 @@
 import cv2
 import numpy as np
 
-from dlvr_plugin.core.errors import InvalidValueError
-
 
 def color_flow(flow: np.ndarray, max_length: float) -> np.ndarray:
     """Convert optical flow to a color image, using ``mmcv.flow2rgb`` if mmcv is installed and an HSV wheel otherwise.
 
-    A magnitude of ``max_length`` pixels maps to full saturation. Larger magnitudes are clipped.
+    The positive magnitude of ``max_length`` pixels maps to full saturation. Larger magnitudes are clipped.
 
     Returns:
         A uint8 RGB image of shape (h, w, 3). Static regions are white.
-
-    Raises:
-        InvalidValueError: If ``max_length`` is not positive.
     """
-    if not max_length > 0:
-        raise InvalidValueError(f'max_length must be greater than 0, got {max_length}.')
     length = np.linalg.norm(flow, axis=-1, keepdims=True)
     unit = flow / np.maximum(length, max_length)
     try:

@@ -280,9 +280,6 @@ def draw_flow_maps(
         caption: The figure caption.
         max_length: Flow magnitude, in pixels, that maps to full saturation. Defaults to the 99th percentile of the
             ground-truth flow magnitudes.
-
-    Raises:
-        InvalidValueError: If ``max_length`` is not positive.
     """
     flows = {name: flow_of(pair) for name, pair in pairs.items()}
     gt_flow = flows.pop(list(flows)[-1])

@@ -119,16 +119,4 @@ def _summarize(evaluation: Evaluation) -> str:
 
 def _list_entries(entries: Mapping[str, Any]) -> str:
     """Format a mapping as the items of an HTML description list."""
-    return ''.join(
-        f'<dt>{html.escape(key)}</dt><dd>{html.escape(_describe(value))}</dd>' for key, value in entries.items()
-    )
-
-
-def _describe(value: Any) -> str:
-    if isinstance(value, Mapping):
-        return '; '.join(f'{key}: {_describe(item)}' for key, item in value.items()) or 'none'
-    if isinstance(value, list):
-        return ', '.join(map(_describe, value)) or 'none'
-    if isinstance(value, bool):
-        return 'yes' if value else 'no'
-    return 'none' if value is None else str(value)
+    return ''.join(f'<dt>{html.escape(key)}</dt><dd>{html.escape(str(value))}</dd>' for key, value in entries.items())

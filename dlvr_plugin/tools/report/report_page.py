@@ -5,13 +5,14 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple, get_args
+from typing import Annotated, NamedTuple
 from urllib.parse import quote
 
 import cv2
 import numpy as np
 
 from dlvr_plugin.core.choices import ImageFormat
+from dlvr_plugin.core.declarations import Range, check_fields
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem.files import make_partial_folder, partial_path, write_atomic
 from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_inside
@@ -23,8 +24,6 @@ from dlvr_plugin.tools.report.page_template import MARK, build_page, collect_dat
 from dlvr_plugin.tools.report.tradeoff import parse_pair
 from dlvr_plugin.tools.scoring.evaluated_clips import EvaluatedClips, check_remaining, choose_clips, open_all
 from dlvr_plugin.tools.scoring.evaluation_file import Evaluation, read_evaluation
-
-IMAGE_FORMATS: tuple[ImageFormat, ...] = get_args(ImageFormat)
 
 _PAGE, _FRAMES = 'index.html', 'frames'
 _LONGEST_SLUG = 100  # file names are limited to 255 bytes
@@ -42,8 +41,8 @@ class ReportOptions:
 
     embed: bool = False  # embed the frames in the HTML file
     image_format: ImageFormat = 'png'  # image format of the frames; PNG is lossless
-    quality: int = 95  # JPEG and WebP quality, from 1 to 100
-    frame_rate: float = 24.0  # frames per second for clips that do not specify a frame rate
+    quality: Annotated[int, Range(minimum=1, maximum=100)] = 95  # JPEG and WebP quality
+    frame_rate: Annotated[float, Range(above=0, maximum=1000)] = 24.0  # fps for clips that do not specify a frame rate
     clips: Sequence[str] | None = None  # clips to include, or None for all
     title: str | None = None  # report title, or None to derive it from the evaluation's name
     # ``METHOD:REFERENCE`` pairs whose metric differences are summarized at the top of the report. The frame viewer
@@ -51,14 +50,7 @@ class ReportOptions:
     pairs: Sequence[str] = ()
 
     def __post_init__(self) -> None:
-        if self.image_format not in IMAGE_FORMATS:
-            raise InvalidValueError(
-                f'image_format must be one of {", ".join(IMAGE_FORMATS)}, got {self.image_format!r}.'
-            )
-        if not 1 <= self.quality <= 100:
-            raise InvalidValueError(f'quality must be between 1 and 100, got {self.quality}.')
-        if not 0 < self.frame_rate <= 1000:
-            raise InvalidValueError(f'frame_rate must be greater than 0 and at most 1000, got {self.frame_rate}.')
+        check_fields(self)
 
 
 class _Picture(NamedTuple):

@@ -93,13 +93,8 @@ def short_name(tag: str) -> str:
 def smooth(values: np.ndarray, weight: float) -> np.ndarray:
     """Smooth (n,) values with a debiased exponential moving average, as TensorBoard does.
 
-    ``weight`` is the decay factor. Non-finite values produce NaN at their position and do not affect later averages.
-
-    Raises:
-        InvalidValueError: If ``weight`` is not in [0, 1).
+    ``weight`` is the decay factor in [0, 1). Non-finite values produce NaN, and do not affect later averages.
     """
-    if not 0 <= weight < 1:
-        raise InvalidValueError(f'The smoothing weight must be in [0, 1), got {weight}.')
     averages = np.full(len(values), np.nan)
     total, count = 0.0, 0
     for index, value in enumerate(values):

@@ -53,7 +53,7 @@ def check_plan(plan: Plan, names: Sequence[str], *, runs_here: bool = True) -> N
             checked.append(shape)
             _check_options(plan, options, is_train=kind == 'training', is_tried=runs_here)
             if kind == 'test':
-                dataset = test_set(options.document)
+                dataset = _test_set(options.document)
                 datasets[repr(dataset)] = dataset
     check_metrics(plan)
     for dataset in datasets.values():
@@ -151,7 +151,7 @@ def _why_not_saved(path: Path, maker: PlannedRun) -> str:
     return ''
 
 
-def test_set(document: Document) -> dict[str, Any]:
+def _test_set(document: Document) -> dict[str, Any]:
     """Return the test dataset options, checking that there is exactly one dataset and its ground truth is readable."""
     sets = document.value['datasets']
     if len(sets) != 1:
@@ -171,9 +171,6 @@ def test_set(document: Document) -> dict[str, Any]:
     except DataError as error:
         raise DataError(f'{document.place(key)}: datasets.{phase}.dataroot_gt: {error}') from error
     return section
-
-
-test_set.__test__ = False  # type: ignore[attr-defined]  # prevent pytest from collecting this function
 
 
 def check_metrics(plan: Plan) -> None:

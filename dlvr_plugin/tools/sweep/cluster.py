@@ -1,13 +1,13 @@
 """Support for submitting sweep runs as SLURM or local jobs with submitit."""
 
-import contextlib
 import importlib
 import os
 import signal
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, Literal
+from unittest.mock import patch
 
 from dlvr_plugin.core.command import environment_for_commands
 from dlvr_plugin.core.errors import DataError, InvalidValueError
@@ -34,22 +34,8 @@ _MAX_GRACE_SECONDS = 3600  # longest time to wait for the cluster to kill the jo
 
 def _import_submitit() -> ModuleType:
     """Import submitit without running its logging setup, which would close all existing log handlers."""
-    with _variables({'SUBMITIT_LOG_LEVEL': 'NOCONFIG'}):
+    with patch.dict(os.environ, {'SUBMITIT_LOG_LEVEL': 'NOCONFIG'}):
         return importlib.import_module('submitit')
-
-
-@contextlib.contextmanager
-def _variables(values: Mapping[str, str]) -> Iterator[None]:
-    before = {name: os.environ.get(name) for name in values}
-    os.environ.update(values)
-    try:
-        yield
-    finally:
-        for name, value in before.items():
-            if value is None:
-                del os.environ[name]
-            else:
-                os.environ[name] = value
 
 
 class ClusterRun:
@@ -135,7 +121,7 @@ class ClusterJobs:
             executor.update_parameters(name=run.name)
             environment = share(slot) if self._cluster == 'local' else None
             try:
-                with _variables(environment_for_commands(sweep.root)):
+                with patch.dict(os.environ, environment_for_commands(sweep.root)):
                     job = executor.submit(ClusterRun(str(sweep.folder), run.name, environment))
             except (errors.FailedSubmissionError, errors.FailedJobError) as error:  # sbatch errors raise the latter
                 raise InvalidValueError(f'--cluster {self._cluster}: failed to submit the job: {error}') from error

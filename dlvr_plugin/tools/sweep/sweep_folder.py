@@ -92,9 +92,7 @@ class Sweep:
     before: tuple[Case, ...]  # prerequisite runs, in dependency order
     cases: tuple[Case, ...]  # in table order
     measure: Measure  # evaluation settings
-    color_init_scale: float = (
-        COLOR_INIT_SCALE  # the default of ``LossNetT`` when the sweep was created, which all its runs keep
-    )
+    color_init_scale: float = COLOR_INIT_SCALE  # the default of ``LossNetT`` at the sweep's creation, which it keeps
     pins_recipes: bool = False  # whether its runs need ``stored.results.pin_recipes`` to stay comparable
     retired: tuple[Run, ...] = ()  # runs whose cases have been removed from the sweep file
 

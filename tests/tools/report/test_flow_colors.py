@@ -68,8 +68,3 @@ def test_color_wheel_matches_flow_colors():
     assert (wheel[20, 20] == 255).all()
     assert np.array_equal(wheel[20, 40], color_flow(flow_of(1, 0), 1.0)[0, 0])
     assert np.array_equal(wheel[40, 20], color_flow(flow_of(0, 1), 1.0)[0, 0])
-
-
-def test_zero_max_length_is_rejected():
-    with pytest.raises(ValueError, match='max_length'):
-        color_flow(flow_of(1, 0), 0)

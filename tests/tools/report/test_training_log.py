@@ -61,9 +61,6 @@ def test_smoothing_matches_known_values():
     assert np.isnan(averages[2])
     assert smooth(np.array([4.0, 2.0]), 0).tolist() == [4, 2]
     assert smooth(np.full(50, 3.0), 0.99) == pytest.approx(np.full(50, 3.0))  # no bias toward zero at the start
-    for weight in (-0.1, 1, math.nan):
-        with pytest.raises(ValueError, match='weight'):
-            smooth(np.ones(2), weight)
 
 
 def test_find_tags_accepts_full_and_short_tag_names():
