@@ -146,13 +146,14 @@ def _add_plots(kinds: Any) -> None:
 
 def run(args: argparse.Namespace) -> None:
     """Create the requested figure and save it."""
-    from dlvr_plugin.cli import figure_curves, figure_frames
+    from dlvr_plugin.cli.figure_curves import PLOT_KINDS
+    from dlvr_plugin.cli.figure_frames import FRAME_KINDS
     from dlvr_plugin.tools.report.figure_style import check_suffix, save_figure
 
     check_least(args, 1, 'dpi')
     if args.out:
         check_suffix(args.out)  # fail before the figure is rendered
-    default_name, figure = {**figure_frames.KINDS, **figure_curves.KINDS}[args.kind](args)
+    default_name, figure = {**FRAME_KINDS, **PLOT_KINDS}[args.kind](args)
     out = args.out or Path(re.sub(r'[^\w-]+', '_', default_name))  # clip names may contain dots and slashes
     for path in save_figure(figure, out, args.dpi):
         LOG.info(f'Wrote {path}.')

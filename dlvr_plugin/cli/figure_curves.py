@@ -108,4 +108,4 @@ def _collect_points(evaluations: Mapping[Path, Evaluation], x: str, y: str) -> d
     return finite
 
 
-KINDS = {'curves': _draw_curves, 'tradeoff': _draw_tradeoff}
+PLOT_KINDS = {'curves': _draw_curves, 'tradeoff': _draw_tradeoff}

@@ -270,4 +270,4 @@ def _draw_flow(args: argparse.Namespace) -> tuple[str, Figure]:
     return f'flow_{clips.clip}_{args.frame}', figure
 
 
-KINDS = {'crops': _draw_crops, 'profile': _draw_profile, 'flow': _draw_flow}
+FRAME_KINDS = {'crops': _draw_crops, 'profile': _draw_profile, 'flow': _draw_flow}

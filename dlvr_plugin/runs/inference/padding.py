@@ -7,7 +7,7 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from dlvr_plugin.archs import NetworkSpec
+from dlvr_plugin.archs.spec import NetworkSpec
 from dlvr_plugin.core.errors import DataError
 
 
