@@ -307,7 +307,7 @@ def test_user_study_works_without_ground_truth(folders):
 @pytest.mark.parametrize(
     ('keys', 'value', 'message'),
     [
-        (('gt_root',), 'x', 'clips.a.sha256 and gt_root'),
+        (('gt_root',), 'x', 'sha256 of each clip and gt_root'),
         (('input', 'scale'), 0, 'input.scale: '),
         (('input', 'scale'), 2**30, '(48, 64)'),
         (('input', 'clips'), {}, 'input.clips: expected a, b'),

@@ -188,6 +188,10 @@ def check_evaluation(content: Any) -> None:
         reading = source.get('reading', {})
         if read_content({name: reading}, dict[str, VideoReading], is_strict=False)[name].to_store() != reading:
             raise DataError(f'sources.{name}.reading: unknown settings in {reading}')
+    if any(('sha256' in entry) != ('gt_root' in content) for entry in content['clips'].values()):
+        raise DataError('the sha256 of each clip and gt_root must either both be present or both be absent')
+    if content.get('input', content)['clips'].keys() != content['clips'].keys():
+        raise DataError(f'input.clips: expected {", ".join(content["clips"])}')
     metrics = content['metrics']
     lengths = {clip: dict.fromkeys(metrics, len(entry['frames'])) for clip, entry in content['clips'].items()}
     for name, method in content['methods'].items():  # otherwise, a mean would be shown for other clips than its own

@@ -50,3 +50,18 @@ def test_clip_without_any_value_does_not_turn_the_mean_into_nan(tmp_path, host_l
     monkeypatch.setitem(METRIC_REGISTRY._obj_map, 'calculate_niqe', lambda img: next(values, 3.0))
     validate(make_model(tmp_path, metrics={'niqe': {'type': 'calculate_niqe'}}), dataloader, 1, None)
     assert any('# niqe: 3.0000\t # 000: nan' in message for message in host_log)
+
+
+def test_whole_clip_metric_gets_the_kept_frames_of_each_clip(tmp_path, monkeypatch):
+    def errors(img, img2):
+        return [float(np.abs(one.astype(int) - other).mean()) for one, other in zip(img, img2, strict=True)]
+
+    errors.takes_clip = True
+    monkeypatch.setitem(METRIC_REGISTRY._obj_map, 'of_clip', errors)
+    monkeypatch.setitem(METRIC_REGISTRY._obj_map, 'of_frame', lambda img, img2: errors([img], [img2])[0])
+    model = make_model(tmp_path, metrics={name: {'type': name} for name in ('of_clip', 'of_frame')}, skip_frames=1)
+    validate(model, make_test_set(tmp_path), 1, None)
+    assert len(model.metric_results) > 1
+    for values in model.metric_results.values():
+        assert values[[0, -1]].isnan().all()
+        assert torch.equal(values[1:-1, 0], values[1:-1, 1])

@@ -107,8 +107,8 @@ def test_missing_required_keys_are_rejected(evaluated):
     for keys in places_in(content):
         if (
             isinstance(keys[-1], str)
-            and 'sha256' not in keys
-            and keys[0] not in ('protocol', 'versions', 'format', 'gt_root')
+            and 'sha256' not in keys[:-1]
+            and keys[0] not in ('protocol', 'versions', 'format')
         ):
             edited = copy.deepcopy(content)
             section = edited
