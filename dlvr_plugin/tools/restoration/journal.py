@@ -25,11 +25,11 @@ from dlvr_plugin.core.platforms import IS_WINDOWS, relative_path
 from dlvr_plugin.runs.inference.strategies import SavedState
 from dlvr_plugin.stored.results import upgrade_plan
 from dlvr_plugin.tools.engine.engine import Runtime
-from dlvr_plugin.tools.restoration.scan import PartOfScan, Scan
+from dlvr_plugin.tools.restoration.scan import Scan
 from dlvr_plugin.tools.restoration.segments import Segment
 
 ENDING = '.restoring'
-PLAN, _FORMAT, _SCAN, _FINISHING = 'plan.json', 2, 'scan.json', 'finishing'
+PLAN, _FORMAT, _FINISHING = 'plan.json', 2, 'finishing'
 _NAMES = {  # how error messages refer to parameters whose name is not also a flag
     'model': 'the model',
     'network': 'the network',
@@ -195,21 +195,6 @@ class RestoreJournal:
         return FolderLock(
             self.folder / f'{chain:06d}.lock', self.folder, 'Wait for it to finish, or split the job with --share.'
         )
-
-    def write_scan(self, parameters: Mapping[str, Any], part: PartOfScan) -> None:
-        """Save scan progress for a long video, so that an interrupted scan can resume."""
-        write_atomic(self.folder / _SCAN, json.dumps({'parameters': parameters, **asdict(part)}).encode())
-
-    def read_scan(self, parameters: Mapping[str, Any]) -> PartOfScan | None:
-        """Return the scan progress saved for the same parameters, or None if it is missing or unusable."""
-        try:
-            content = read_json(self.folder / _SCAN)
-            if differing(content.pop('parameters'), parameters):
-                return None
-            scan = content.pop('scan')
-            return PartOfScan(Scan(**{**scan, 'size': tuple(scan['size'])}), **content)
-        except (DataError, AttributeError, KeyError, TypeError):
-            return None
 
     def begin_finishing(self) -> None:
         """Record that all outputs have been written and only need to be moved to their final paths.

@@ -7,7 +7,6 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from datetime import timedelta
-from functools import partial
 from typing import Any
 
 import torch
@@ -274,7 +273,7 @@ def _planned(
                 journal.check_idle()
                 if journal.exists():  # its output must not be assembled while its segments are deleted
                     restart.enter_context(FolderLock(lock_beside(journal.folder), journal.folder))
-                plan = replace(_make_plan(job, engine, parameters, journal, reserved), colors=colors)
+                plan = replace(_make_plan(job, engine, parameters, reserved), colors=colors)
                 journal.clear()
                 journal.write_plan(plan)
             running.enter_context(journal.running())
@@ -295,21 +294,15 @@ def _known_plan(job: VideoRestoration, journal: RestoreJournal, parameters: dict
     return plan
 
 
-def _make_plan(
-    job: VideoRestoration, engine: Engine, parameters: dict[str, Any], journal: RestoreJournal, reserved: int
-) -> Plan:
+def _make_plan(job: VideoRestoration, engine: Engine, parameters: dict[str, Any], reserved: int) -> Plan:
     options, source = job.options, job.source
-    resumed = journal.read_scan(parameters)
     with frame_progress(source.announced or None, f'Scanning {source.name}', None) as on_frame:
-        on_frame(resumed.num_frames if resumed else 0)
         scan = scan_video(
             source,
             start=options.start,
             end=options.end,
             threshold=options.scene_threshold,
             on_frame=lambda: on_frame(1),
-            begun=resumed,
-            on_part=partial(journal.write_scan, parameters),
         )
     restorer = engine.restorer(scan.size)
     segments = plan_segments(

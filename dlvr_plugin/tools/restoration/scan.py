@@ -1,12 +1,10 @@
 """The first pass over a video, which finds its scenes and the timestamps of the requested frames."""
 
 import re
-import time
-from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from fractions import Fraction
-from itertools import chain, islice, pairwise
+from itertools import pairwise
 
 import numpy as np
 
@@ -17,8 +15,6 @@ from dlvr_plugin.runs.inference.strategies import ScenePart
 from dlvr_plugin.tools.restoration.threads import made_ahead
 
 _READ_AHEAD = 8
-_PART_SECONDS = 30.0  # interval at which scan progress is saved
-_SEEN = 2  # number of preceding frames that cut detection uses
 _TIME = re.compile(r'(?:(?:(?P<hours>\d+):)?(?P<minutes>\d+):)?(?P<seconds>\d+(?:\.\d+)?)s?')
 
 
@@ -88,15 +84,6 @@ class Scan:
     last_duration: int  # the duration of the last frame, in time base units; 0 if unknown
 
 
-@dataclass(frozen=True)
-class PartOfScan:
-    """The saved state of a partially completed video scan, used to resume it."""
-
-    scan: Scan
-    first: int  # the timestamp of the first frame of the video, in time base units
-    num_frames: int  # the number of frames read so far
-
-
 def scan_video(
     source: FrameSource,
     *,
@@ -104,93 +91,40 @@ def scan_video(
     end: Position | None = None,
     threshold: float = 27.0,
     on_frame: Callable[[], object] = lambda: None,
-    begun: PartOfScan | None = None,
-    on_part: Callable[[PartOfScan], object] = lambda part: None,
 ) -> Scan:
     """Scan a video for scene cuts and frame timestamps between ``start`` (inclusive) and ``end`` (exclusive).
-
-    The ``on_part`` callback periodically receives a snapshot of the scan state. Pass a snapshot as ``begun`` to resume
-    an interrupted scan.
 
     Raises:
         DataError: A frame cannot be read.
         InvalidValueError: There are no frames between ``start`` and ``end``.
     """
-    scanner = _Scanner(source, start, end, on_frame, begun)
-    scenes = begun.scan.scenes[:-1] if begun else []
-    with made_ahead(source.read(scanner.place), _READ_AHEAD) as frames:
-        images = scanner.wanted(frames)
-        seen = deque(islice(images, scanner.num_again), _SEEN)
-        while True:
-            before, offset = len(scanner.times), len(scanner.times) - len(seen)
-            deadline = time.monotonic() + _PART_SECONDS
-            part = _until(deadline, images, seen)
-            found = find_scenes(chain(tuple(seen), part), threshold=threshold)
-            scenes += [offset + each for each in found[:-1] if offset + each >= before]
-            if len(scanner.times) == before:
-                break
-            if time.monotonic() > deadline:
-                on_part(scanner.part([*scenes, len(scanner.times)]))
-    if not scanner.times:
+    times: list[int] = []
+    size, last_duration, num_read = (0, 0), 0, 0
+
+    def wanted(frames: Iterator[TimedImage]) -> Iterator[np.ndarray]:
+        nonlocal size, last_duration, num_read
+        first: int | None = None
+        for number, frame in enumerate(frames):
+            first = frame.pts if first is None else first
+            seconds, num_read = (frame.pts - first) * source.time_base, number + 1
+            on_frame()
+            if end is not None and _is_at(end, number, seconds):
+                return
+            if start is None or _is_at(start, number, seconds):
+                times.append(frame.pts)
+                size, last_duration = (frame.image.shape[0], frame.image.shape[1]), frame.duration
+                yield frame.image
+
+    with made_ahead(source.read(), _READ_AHEAD) as frames:
+        scenes = find_scenes(wanted(frames), threshold=threshold)
+    if not times:
         if start is None and end is None:
             raise DataError(f'{source.path} contains no frames.')
         raise InvalidValueError(
             f'{source.path} has no frames between --start and --end'
-            + ('.' if end is not None else f': it has {scanner.num_frames} frames.')
+            + ('.' if end is not None else f': it has {num_read} frames.')
         )
-    return scanner.part([*scenes, len(scanner.times)]).scan
-
-
-def _until(deadline: float, images: Iterator[np.ndarray], seen: deque[np.ndarray]) -> Iterator[np.ndarray]:
-    """Yield images until the deadline is reached, and keep the most recent images in ``seen``."""
-    for image in images:
-        seen.append(image)
-        yield image
-        if time.monotonic() > deadline:
-            return
-
-
-class _Scanner:
-    """Selects the requested frames and records their timestamps."""
-
-    def __init__(
-        self,
-        source: FrameSource,
-        start: Position | None,
-        end: Position | None,
-        on_frame: Callable[[], object],
-        resumed: PartOfScan | None,
-    ) -> None:
-        self._clock, self._start, self._end, self._on_frame = source.time_base, start, end, on_frame
-        self.times: list[int] = []
-        self._size, self._last_duration, self.num_frames = (0, 0), 0, 0
-        self._first: int | None = None
-        self.place: int | None = None
-        self.num_again = 0  # frames that are re-read on resume, so that a cut at the next frame can be detected
-        if resumed is not None:
-            times = resumed.scan.times
-            self.num_again, self._first = min(_SEEN, len(times)), resumed.first
-            self.times, self.place = times[: -self.num_again], times[-self.num_again]
-            self.num_frames = resumed.num_frames - self.num_again
-
-    def wanted(self, frames: Iterator[TimedImage]) -> Iterator[np.ndarray]:
-        """Yield the frames between the requested start and end positions."""
-        for frame in frames:
-            self._first = frame.pts if self._first is None else self._first
-            number, seconds = self.num_frames, (frame.pts - self._first) * self._clock
-            self.num_frames += 1
-            self._on_frame()
-            if self._end is not None and _is_at(self._end, number, seconds):
-                return
-            if self._start is None or _is_at(self._start, number, seconds):
-                self.times.append(frame.pts)
-                self._last_duration, self._size = frame.duration, (frame.image.shape[0], frame.image.shape[1])
-                yield frame.image
-
-    def part(self, scenes: list[int]) -> PartOfScan:
-        """Return the progress of the scan so far."""
-        scan = Scan(self._size, scenes, list(self.times), self._last_duration)
-        return PartOfScan(scan, self._first or 0, self.num_frames)
+    return Scan(size, scenes, times, last_duration)
 
 
 def _is_at(position: Position, number: int, seconds: Fraction) -> bool:

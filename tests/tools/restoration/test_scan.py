@@ -1,4 +1,4 @@
-"""Tests that scanning a video gives the same result no matter how often it is interrupted."""
+"""Tests for the first pass over a video."""
 
 from fractions import Fraction
 from types import SimpleNamespace
@@ -6,43 +6,21 @@ from types import SimpleNamespace
 import numpy as np
 import pytest
 
+from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.data.video.source import TimedImage
-from dlvr_plugin.tools.restoration import scan
-from dlvr_plugin.tools.restoration.journal import RestoreJournal
-from dlvr_plugin.tools.restoration.scan import Position, scan_video
+from dlvr_plugin.tools.restoration.scan import Position, Scan, scan_video
+
+LEVELS = np.repeat([20, 200, 40], 4)
+FRAMES = [TimedImage(np.full((8, 6, 3), level, np.uint8), 50 + 10 * index, 10) for index, level in enumerate(LEVELS)]
+SOURCE = SimpleNamespace(path='video', time_base=Fraction(1, 10), read=lambda: iter(FRAMES))
 
 
-class Stop(BaseException):
-    """Simulates an interruption of the scan."""
+def test_scan_finds_the_scenes_and_times_of_the_requested_range():
+    assert scan_video(SOURCE) == Scan((8, 6), [0, 4, 8, 12], list(range(50, 170, 10)), 10)
+    part = scan_video(SOURCE, start=Position(frame=2), end=Position(seconds=Fraction(7)))
+    assert part == Scan((8, 6), [0, 2, 5], list(range(70, 120, 10)), 10)
 
 
-@pytest.mark.parametrize('wanted', [{}, {'start': Position(frame=3), 'end': Position(seconds=Fraction(15))}])
-def test_interrupted_scan_resumes_with_the_same_result(tmp_path, monkeypatch, wanted):
-    rng = np.random.default_rng(0)
-    levels = np.repeat([20, 200, 90, 160, 40], 4) + rng.integers(0, 40, 20)  # scenes that flicker
-    frames = [TimedImage(np.full((8, 8, 3), level, np.uint8), 10 * index, 10) for index, level in enumerate(levels)]
-    source = SimpleNamespace(
-        path='video',
-        time_base=Fraction(1, 10),
-        read=lambda start=None: iter(frames[(start or 0) // 10 :]),
-    )
-    expected = scan_video(source, **wanted)
-    assert len(expected.scenes) >= 3
-    monkeypatch.setattr(scan, '_PART_SECONDS', -1.0)  # save progress after every frame
-    assert scan_video(source, **wanted) == expected
-    journal, parameters = RestoreJournal(tmp_path / 'out'), {'input': 'video'}
-    (tmp_path / '.out.restoring').mkdir()
-    num_stops = 0
-
-    def stop(part):
-        journal.write_scan(parameters, part)
-        raise Stop
-
-    while True:
-        try:
-            assert scan_video(source, **wanted, begun=journal.read_scan(parameters), on_part=stop) == expected
-            break
-        except Stop:
-            num_stops += 1
-    assert num_stops == len(expected.times)
-    assert journal.read_scan({'input': 'another'}) is None
+def test_start_after_the_last_frame_is_rejected():
+    with pytest.raises(InvalidValueError, match='--start.* 12 frames'):
+        scan_video(SOURCE, start=Position(frame=12))
