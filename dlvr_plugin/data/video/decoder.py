@@ -8,13 +8,13 @@ from pathlib import Path
 
 import av
 from av.container import InputContainer
-from av.filter import Graph
 from av.packet import Packet
 from av.video.frame import VideoFrame
 from av.video.stream import VideoStream
 
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import open_regular
+from dlvr_plugin.data.video.field_filters import Timed, run_filter
 from dlvr_plugin.data.video.probe import announced_frames, announced_rate, no_frame, open_video
 from dlvr_plugin.data.video.reading import FieldOrder
 from dlvr_plugin.data.video.timestamps import FrameTimes, GivenTimes, can_seek, is_joinable, last_duration, read_packets
@@ -169,7 +169,7 @@ def decode_video(
         if field_order == 'progressive':
             whole = decoded
         elif deinterlace:
-            whole = _deinterlace(stream, decoded, field_order)
+            whole = _deinterlace(decoded, field_order)
         else:
             whole = decoded if keep_fields else _progressive(path, stream, decoded)
         frames = _wanted_frames(path, container, stream, whole, start, done, on_cut)
@@ -293,37 +293,11 @@ def _progressive(
 
 
 def _deinterlace(
-    stream: VideoStream, frames: Iterator[tuple[VideoFrame, int]], order: FieldOrder | None
+    frames: Iterator[tuple[VideoFrame, int]], order: FieldOrder | None
 ) -> Iterator[tuple[VideoFrame, int]]:
     """Deinterlace frames by interpolating the lines of the later field. Timestamps are unchanged."""
-    graph: Graph | None = None
     selection = 'deint=interlaced' if order is None else f'deint=all:parity={order}'
-    tick = stream.time_base
-    assert tick is not None
-
-    def pull() -> Iterator[tuple[VideoFrame, int]]:
-        while graph is not None:
-            try:
-                made = graph.vpull()
-            except (av.BlockingIOError, av.EOFError):
-                return
-            assert isinstance(made, VideoFrame)
-            assert made.pts is not None
-            assert made.time_base is not None
-            made.duration = round((made.duration or 0) * made.time_base / tick)
-            yield made, round(made.pts * made.time_base / tick)
-
-    for frame, pts in frames:
-        frame.pts, frame.time_base = pts, tick
-        if graph is None:
-            graph = Graph()
-            graph.threads = 1
-            graph.link_nodes(
-                graph.add_buffer(template=stream), graph.add('bwdif', f'mode=send_frame:{selection}'),
-                graph.add('buffersink'),
-            ).configure()  # fmt: skip
-        graph.vpush(frame)
-        yield from pull()
-    if graph is not None:
-        graph.vpush(None)
-        yield from pull()
+    timed = (Timed(frame, pts, frame.duration or 0) for frame, pts in frames)
+    for coded, (whole,) in run_filter(timed, 'bwdif', f'mode=send_frame:{selection}', outputs=1):
+        whole.duration = coded.duration
+        yield whole, coded.pts

@@ -31,7 +31,7 @@ def deinterlace_fields(frames: Iterable[Timed], order: FieldOrder | None) -> Ite
     Without ``order``, the field order comes from the frame flags.
     """
     # With deint=interlaced, bwdif treats the first flagged frame differently, however long ago the graph started.
-    return _run(frames, 'bwdif', f'mode=send_field:deint=all:parity={order or "auto"}', outputs=2)
+    return run_filter(frames, 'bwdif', f'mode=send_field:deint=all:parity={order or "auto"}', outputs=2)
 
 
 def match_fields(frames: Iterable[Timed], order: FieldOrder | None) -> Iterator[tuple[Timed, VideoFrame | None]]:
@@ -44,7 +44,7 @@ def match_fields(frames: Iterable[Timed], order: FieldOrder | None) -> Iterator[
             originals.append((each.frame, each.frame if is_matchable else each.frame.reformat(format='yuv422p')))
             yield each._replace(frame=originals[-1][1])
 
-    for each, (woven,) in _run(analyzed(), 'fieldmatch', f'order={order or "auto"}:combmatch=full', outputs=1):
+    for each, (woven,) in run_filter(analyzed(), 'fieldmatch', f'order={order or "auto"}:combmatch=full', outputs=1):
         candidates = sorted(originals, key=lambda pair: pair[1] is not each.frame)  # the current frame wins a tie
         coded = each._replace(frame=candidates[0][0])
         if woven.interlaced_frame:
@@ -73,7 +73,9 @@ def _rows(plane: VideoPlane) -> np.ndarray:
     return np.frombuffer(memoryview(plane), np.uint8).reshape(-1, plane.line_size)
 
 
-def _run(frames: Iterable[Timed], name: str, options: str, *, outputs: int) -> Iterator[tuple[Timed, list[VideoFrame]]]:
+def run_filter(
+    frames: Iterable[Timed], name: str, options: str, *, outputs: int
+) -> Iterator[tuple[Timed, list[VideoFrame]]]:
     """Apply a filter to frames of one size, and yield each input with its ``outputs`` results."""
     frames = iter(frames)
     first = next(frames, None)

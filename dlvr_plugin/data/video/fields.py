@@ -134,7 +134,6 @@ def plan_conversion(source: VideoInfo, mode: FieldMode, order: FieldOrder | None
         start=round(source.start * source.time_base / tick),
         frame_rate=rate,
         num_frames=round(source.num_frames * rate / counted_at),
-        is_interlaced=False,
     )
     field = 1 / ((rate if mode == 'double' else field_rate) * source.time_base)
     return FieldConversion(mode, source, info, field, int(1 / (rate * tick)))

@@ -6,8 +6,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from fractions import Fraction
+from functools import cache
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any
 
 import av
 import av.logging
@@ -24,10 +25,6 @@ from dlvr_plugin.core.filesystem.regular_files import check_regular
 from dlvr_plugin.data.video.color import LUMA_WEIGHTS, find_chroma_location
 from dlvr_plugin.data.video.timestamps import FrameTimes, can_seek, read_packets
 
-Untagged = Literal['auto', 'bt601', 'bt709', 'bt2020']
-"""The color matrix to assume for untagged video. 'auto' means BT.709 for 720 or more lines, and BT.601 otherwise."""
-
-_UNTAGGED_MATRICES = {'bt601': 'smpte170m', 'bt709': 'bt709', 'bt2020': 'bt2020nc'}
 _HD_LINES = 720
 # FFmpeg's names for the code points of ITU-T H.273.
 _MATRICES = {
@@ -50,7 +47,6 @@ UNKNOWN = 'unknown'
 _HDR_TRANSFERS = ('smpte2084', 'arib-std-b67')
 _UNSPECIFIED = 2  # as a matrix, transfer or primaries
 _LIMITED_RANGE, _FULL_RANGE = 1, 2
-_INTERLACED_ORDERS = (2, 3, 4, 5)
 _IDENTITY = (65536, 0, 0, 0, 65536, 0, 0, 0, 1 << 30)
 _DEEPEST = 16
 _PQ_PEAK = 10_000  # cd/m2
@@ -60,7 +56,6 @@ _FORMATS = (
     'mov,matroska,avi,mpeg,mpegvideo,mpegts,asf,flv,yuv4mpegpipe,nut,ogg,ivf,obu,mxf,dv,h264,hevc,m4v,rm,wtv,gif,apng'
 )
 _MOST_FRAMES = 2**28  # about half a year of video; a larger declared count is a placeholder
-_logged_paths: set[Path] = set()  # files whose assumed color matrix has already been logged
 
 
 @dataclass(frozen=True)
@@ -83,8 +78,6 @@ class VideoInfo:
     chroma_location: str  # the chroma siting: 'left', 'center', 'topleft', 'top', 'bottomleft' or 'bottom'
     sample_aspect_ratio: Fraction  # the displayed width of a pixel divided by its height; 0 if unknown
     display_matrix: tuple[int, ...] | None  # FFmpeg's 3x3 display transformation; None for the identity
-    is_interlaced: bool  # whether the file is flagged as interlaced
-    assumed: frozenset[str]  # the unspecified properties among 'matrix', 'range' and 'chroma_location'
     has_alpha: bool = False  # whether the video has an alpha channel, which is ignored during reading
     can_seek: bool = True  # whether exact seeking is possible; otherwise, decoding always starts from the beginning
     peak_luminance: float = 0  # cd/m2 according to the HDR10 metadata, 0 if there is none
@@ -125,10 +118,11 @@ class VideoInfo:
         return round(float(angle) / 90) * 90 % 360
 
 
-def probe_video(path: str | Path, *, untagged: Untagged = 'auto') -> VideoInfo:
+def probe_video(path: str | Path, *, untagged: str | None = None) -> VideoInfo:
     """Read the metadata of a video file, decoding only its first frame.
 
-    ``untagged`` is the color matrix to assume if the file does not specify one.
+    ``untagged`` is FFmpeg's name of the color matrix to assume if the file does not specify one. The default is BT.709
+    for 720 or more lines, and BT.601 otherwise.
 
     Raises:
         DataError: The file cannot be opened, has no decodable frame, or uses an unsupported color format.
@@ -225,12 +219,11 @@ def error_text(error: Exception) -> str:
 
 
 def _describe(
-    path: Path, container: InputContainer, stream: VideoStream, frame: VideoFrame, start: int, untagged: Untagged
+    path: Path, container: InputContainer, stream: VideoStream, frame: VideoFrame, start: int, untagged: str | None
 ) -> VideoInfo:
     """Build the ``VideoInfo`` from a stream and its first frame. Raise DataError for unsupported color formats."""
-    assumed: set[str] = set()
     depth = max(component.bits for component in frame.format.components)
-    matrix, is_full_range = _matrix(path, frame, untagged, assumed), _is_full_range(stream, frame, assumed)
+    matrix, is_full_range = _matrix(path, frame, untagged), _is_full_range(stream, frame)
     has_alpha = _has_alpha(stream, frame)
     if depth > _DEEPEST or 'f' in frame.format.name.removesuffix('le').removeprefix('bayer')[-3:]:
         raise DataError(
@@ -239,9 +232,8 @@ def _describe(
     location = find_chroma_location(frame)
     if location == 'center' and not _is_center_explicit(stream.codec_context.codec.canonical_name, frame.format.name):
         location = 'left'
-        assumed.add('chroma_location')
     assert stream.time_base is not None
-    info = VideoInfo(
+    return VideoInfo(
         path=path,
         size=(frame.height, frame.width),
         time_base=stream.time_base,
@@ -258,15 +250,9 @@ def _describe(
         chroma_location=location,
         sample_aspect_ratio=stream.sample_aspect_ratio or Fraction(0),
         display_matrix=_display_matrix(frame),
-        # PyAV 17, the last version for Python 3.10, exposes only the per-frame flag.
-        is_interlaced=frame.interlaced_frame
-        or getattr(stream.codec_context, 'field_order', None) in _INTERLACED_ORDERS,
-        assumed=frozenset(assumed),
         has_alpha=has_alpha,
         peak_luminance=_peak_luminance(frame),
     )
-    _log_assumed_matrix(info, untagged)
-    return info
 
 
 def _first_frame(path: Path, packets: Iterator[Packet], times: FrameTimes) -> tuple[VideoFrame, int]:
@@ -288,14 +274,12 @@ def no_frame(path: Path) -> DataError:
     return DataError(f'{path} has no decodable frames. The file may be truncated or corrupt, or use an unknown codec.')
 
 
-def _matrix(path: Path, frame: VideoFrame, untagged: Untagged, assumed: set[str]) -> str:
+def _matrix(path: Path, frame: VideoFrame, untagged: str | None) -> str:
     if frame.format.is_rgb or frame.format.name == 'pal8':
         return 'gbr'
     matrix = _MATRICES.get(frame.colorspace)
     if matrix is None or matrix == 'gbr':  # 'gbr' is not a valid tag for Y'CbCr
-        assumed.add('matrix')
-        kind = ('bt709' if frame.height >= _HD_LINES else 'bt601') if untagged == 'auto' else untagged
-        return _UNTAGGED_MATRICES[kind]
+        return untagged or _assume_matrix(path, frame.height)
     if matrix not in LUMA_WEIGHTS:
         raise DataError(
             f'{path} uses the unsupported color matrix {matrix}. Use ffmpeg to convert the video to one of: '
@@ -304,13 +288,10 @@ def _matrix(path: Path, frame: VideoFrame, untagged: Untagged, assumed: set[str]
     return matrix
 
 
-def _is_full_range(stream: VideoStream, frame: VideoFrame, assumed: set[str]) -> bool:
+def _is_full_range(stream: VideoStream, frame: VideoFrame) -> bool:
     if frame.format.is_rgb or frame.format.name.startswith('yuvj') or frame.format.name == 'pal8':
         return True
-    known = frame.color_range or stream.color_range
-    if not known:
-        assumed.add('range')
-    return known == _FULL_RANGE
+    return (frame.color_range or stream.color_range) == _FULL_RANGE
 
 
 def _has_alpha(stream: VideoStream, frame: VideoFrame) -> bool:
@@ -350,14 +331,13 @@ def _peak_luminance(frame: VideoFrame) -> float:
     return min(peak, _PQ_PEAK)
 
 
-def _log_assumed_matrix(info: VideoInfo, untagged: Untagged) -> None:
-    if 'matrix' not in info.assumed or info.path in _logged_paths:
-        return
-    _logged_paths.add(info.path)
-    kind = next(kind for kind, matrix in _UNTAGGED_MATRICES.items() if matrix == info.matrix)
-    name = kind.upper().replace('BT', 'BT.')
-    reason = f' based on its frame height of {info.size[0]} pixels' if untagged == 'auto' else ''
-    get_logger().info(f'{info.path} does not specify a color matrix. Assuming {name}{reason}.')
+@cache  # a file is probed many times, and the message is logged once
+def _assume_matrix(path: Path, height: int) -> str:
+    name, matrix = ('BT.709', 'bt709') if height >= _HD_LINES else ('BT.601', 'smpte170m')
+    get_logger().info(
+        f'{path} does not specify a color matrix. Assuming {name} based on its frame height of {height} pixels.'
+    )
+    return matrix
 
 
 def _number_of(name: str, names: dict[int, str]) -> int:

@@ -15,7 +15,7 @@ from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data.video.color import FrameDecoder
 from dlvr_plugin.data.video.decoder import ALLOW_CUT, OnCut, decode_video
 from dlvr_plugin.data.video.fields import FieldConversion
-from dlvr_plugin.data.video.probe import Untagged, VideoInfo, announced_rate, open_video, probe_video
+from dlvr_plugin.data.video.probe import VideoInfo, announced_rate, open_video, probe_video
 from dlvr_plugin.data.video.reading import FieldOrder
 
 _VIEW_SIZE = (160, 90)  # the width and height at which frames are compared for scene detection
@@ -41,9 +41,7 @@ def read_frames(
     path: str | Path,
     *,
     start: int | None = None,
-    end: int | None = None,
     num_bits: Literal[8, 16] | None = None,
-    untagged: Untagged = 'auto',
     deinterlace: bool = False,
     on_cut: OnCut | None = None,
     nearby: bool = False,
@@ -54,16 +52,15 @@ def read_frames(
 ) -> Iterator[DecodedFrame]:
     """Decode a video file into RGB frames with strictly increasing timestamps.
 
-    ``start`` (inclusive) and ``end`` (exclusive) are timestamps in time base units. ``num_bits`` is the output bit
-    depth (8 or 16), and defaults to the smallest depth that preserves the source's precision. Pass a cached result of
-    ``probe_video`` as ``info`` to avoid probing the file again. With ``conversion``, all timestamps are in the time
-    base of ``conversion.info``. See ``probe_video``, ``decode_video`` and ``FieldConversion`` for the remaining
-    arguments.
+    ``start`` is the timestamp of the first frame, in time base units. ``num_bits`` is the output bit depth (8 or 16),
+    and defaults to the smallest depth that preserves the source's precision. Pass the result of ``probe_video`` as
+    ``info`` to avoid probing the file again. With ``conversion``, all timestamps are in the time base of
+    ``conversion.info``. See ``decode_video`` and ``FieldConversion`` for the remaining arguments.
 
     Raises:
         DataError: The file cannot be probed or decoded, or the frame size changes.
     """
-    info = info or probe_video(path, untagged=untagged)
+    info = info or probe_video(path)
     convert = FrameDecoder(
         matrix=info.matrix,
         is_full_range=info.is_full_range,
@@ -83,8 +80,6 @@ def read_frames(
         )
         with closing(decoded):
             for frame, pts in decoded:
-                if conversion is None and end is not None and pts >= end:
-                    return
                 _check_size(info, frame, pts)
                 yield frame, pts
 
@@ -95,8 +90,6 @@ def read_frames(
         time_base = conversion.info.time_base
     with closing(frames):
         for frame, pts in frames:
-            if end is not None and pts >= end:
-                return
             yield DecodedFrame(convert(frame), pts, frame.duration or 0, time_base)
 
 
@@ -128,12 +121,6 @@ class _View(NamedTuple):
 
     hsv: np.ndarray
     ycrcb: np.ndarray
-
-
-def count_frames(path: Path) -> tuple[int, tuple[int, int]]:
-    """Return a video's frame count as reported by its header, which may be inexact, and its frame size (h, w)."""
-    info = probe_video(path)
-    return info.num_frames, info.upright_size
 
 
 def count_decodable_frames(path: Path, *, on_cut: OnCut | None = None, keep_fields: bool = False) -> int:

@@ -229,8 +229,6 @@ def _info_of_frames(source: FrameSource) -> VideoInfo:
         chroma_location='left',
         sample_aspect_ratio=Fraction(1),
         display_matrix=None,
-        is_interlaced=False,
-        assumed=frozenset(),
     )
 
 

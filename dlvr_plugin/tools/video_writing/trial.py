@@ -10,7 +10,7 @@ from tempfile import TemporaryDirectory
 import numpy as np
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.data.video.probe import VideoInfo
+from dlvr_plugin.data.video.probe import VideoInfo, probe_video
 from dlvr_plugin.data.video.reader import read_frames
 from dlvr_plugin.tools.video_writing.concat import SAMPLE_COLORS, write_sample
 from dlvr_plugin.tools.video_writing.encoder import Encoding, info_for_encoding
@@ -50,8 +50,8 @@ def _color_error(info: VideoInfo, out: Path, encoding: Encoding, size: tuple[int
         sample, video = write_sample(Path(folder), info, encoding, size), Path(folder) / f'test{out.suffix}'
         write_file(video, out.suffix.lower(), Contents([sample], replace(info, path=sample), Cut()), {})
         errors = []
-        # FFmpeg assumes BT.601 if the tags are lost.
-        for frame, color in zip(read_frames(video, num_bits=8, untagged='bt601'), SAMPLE_COLORS, strict=True):
+        probed = probe_video(video, untagged='smpte170m')  # FFmpeg assumes BT.601 if the tags are lost
+        for frame, color in zip(read_frames(video, num_bits=8, info=probed), SAMPLE_COLORS, strict=True):
             height, width = frame.rgb.shape[:2]
             if (height, width) != size:
                 raise InvalidValueError(

@@ -15,7 +15,7 @@ from dlvr_plugin.data.preparation.build import prepare_store
 from dlvr_plugin.data.preparation.integrity import check_store
 from dlvr_plugin.data.preparation.items import Processing
 from dlvr_plugin.data.video import probe
-from dlvr_plugin.data.video.reader import count_decodable_frames, count_frames, read_video
+from dlvr_plugin.data.video.reader import count_decodable_frames, read_video
 from dlvr_plugin.data.video.source import VideoSource
 from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
 from tests.data.video.ffmpeg_videos import ffmpeg
@@ -186,7 +186,7 @@ def test_truncation_is_detected_in_common_containers(tmp_path, name, arguments, 
 
 def test_placeholder_frame_count_is_treated_as_unknown(tmp_path, monkeypatch):
     path = make(tmp_path / 'a.live', '-c:v', 'libx264')
-    assert count_frames(path) == (0, (64, 96))
+    assert probe.probe_video(path).num_frames == 0
     monkeypatch.setattr(probe, '_MOST_FRAMES', 10)
     write_video(tmp_path / 'b.avi', frames())
-    assert count_frames(tmp_path / 'b.avi')[0] == 0
+    assert probe.probe_video(tmp_path / 'b.avi').num_frames == 0
