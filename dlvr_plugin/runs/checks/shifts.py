@@ -8,6 +8,7 @@ from typing import NamedTuple
 import numpy as np
 
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.data.alignment import shift_errors
 from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.metrics.frames import to_grey
 
@@ -98,29 +99,21 @@ def find_shifts(result: Mapping[int, np.ndarray], truth: Mapping[int, np.ndarray
     if min(height, width) <= 4 * _REACH:
         return {}
     stride = math.isqrt(height * width // _NUM_PIXELS) | 1  # odd, so that it visits all phases of 2x and 4x upsampling
+    rows, columns = (slice(_REACH, side - _REACH, stride) for side in (height, width))
 
-    def sample(image: np.ndarray, shift: Shift) -> np.ndarray:
-        rows = slice(_REACH - shift.down, height - _REACH - shift.down, stride)
-        pixels = image[rows, _REACH - shift.right : width - _REACH - shift.right : stride].astype(np.float64).ravel()
-        return pixels - pixels.mean()
+    def errors(late: int, reach: int) -> np.ndarray:
+        pairs = ((image[rows, columns], truth[index - late]) for index, image in result.items())
+        return np.stack([shift_errors(*pair, (_REACH, _REACH), stride, reach) for pair in pairs], axis=-1) + _NOISE
 
-    samples = {index: sample(image, Shift()) for index, image in result.items()}
-
-    def errors(shift: Shift) -> np.ndarray:
-        return np.array([_residual(each, sample(truth[index - shift.late], shift)) for index, each in samples.items()])
-
-    aligned, found = errors(Shift()), {}
-    for shifts in ([each for each in _IN_TIME if all(index - each.late in truth for index in result)], _IN_SPACE):
-        gains = {shift: 10 * np.log10(aligned / errors(shift)) for shift in shifts}
+    moved, found = errors(0, _REACH), {}
+    delays = [each for each in _IN_TIME if all(index - each.late in truth for index in result)]
+    in_time = {shift: errors(shift.late, 0)[0, 0] for shift in delays}
+    in_space = {shift: moved[_REACH - shift.down, _REACH - shift.right] for shift in _IN_SPACE}
+    for shifts in (in_time, in_space):
+        gains = {shift: 10 * np.log10(moved[_REACH, _REACH] / each) for shift, each in shifts.items()}
         # One frame can match its neighbor by chance, and a frame of a still part gains nothing.
         clear = {shift: float(each.mean()) for shift, each in gains.items() if np.mean(each >= _CLEAR) > 1 / 3}
         if clear and max(clear.values()) >= _CLEAR:
             best = max(clear, key=clear.__getitem__)
             found[best] = clear[best]
     return {shift: gain for shift, gain in found.items() if 2 * gain >= max(found.values())}
-
-
-def _residual(result: np.ndarray, truth: np.ndarray) -> float:
-    """Return the mean squared error of two centered samples after matching their contrast, which fades would change."""
-    explained = (result @ truth) ** 2 / (truth @ truth) if truth.any() else 0
-    return float((result @ result - explained) / len(result) + _NOISE)
