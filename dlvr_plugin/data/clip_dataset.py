@@ -19,8 +19,8 @@ from dlvr_plugin.core.registries import DATASET_REGISTRY, register_in
 from dlvr_plugin.data.any_degradation import AnyDegradation, log_degradation, read_degradation
 from dlvr_plugin.data.augmentation import draw_walk, flip_and_transpose, permute_channels
 from dlvr_plugin.data.clip_dataset_options import ClipDatasetOptions
-from dlvr_plugin.data.clip_lists import read_clip_names
-from dlvr_plugin.data.clips.clip_store import Clip, ClipStore, check_gaps, check_pair, missing_frames, read_meta_info
+from dlvr_plugin.data.clip_lists import check_listed, read_clip_names
+from dlvr_plugin.data.clips.clip_store import Clip, ClipStore, check_gaps, check_pair, read_meta_info
 from dlvr_plugin.data.clips.dataset_origin import check_ground_truth
 from dlvr_plugin.data.clips.own_outputs import find_restored, log_restored
 from dlvr_plugin.data.crops import check_scale, crop_frames, degrade_clip_crop, degrade_crop, to_float
@@ -115,18 +115,9 @@ class ClipDataset(Dataset):
         for name in info if info is not None else available:
             if name in excluded:
                 continue
-            if name not in available:
-                raise DataError(f'{meta_info_file} lists clip {name}, which does not exist in {self.gt_store.root}.')
-            clip = available[name]
             if info is not None:
-                num_frames, size = info[name]
-                if len(clip.frames) != num_frames:
-                    names = ', '.join(missing_frames(clip)[:5])
-                    raise DataError(
-                        f'Clip {name} in {self.gt_store.root} has {len(clip.frames)} frames, but {meta_info_file} '
-                        f'specifies {num_frames}.' + (f' Missing: {names}.' if names else '')
-                    )
-                clip = replace(clip, size=size)
+                check_listed(self.gt_store, name, info[name][0], meta_info_file)
+            clip = available[name] if info is None else replace(available[name], size=info[name][1])
             check_gaps(self.gt_store, clip)
             self._check_length(clip)
             for lq_store in self.lq_stores:

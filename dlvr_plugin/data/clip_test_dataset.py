@@ -19,8 +19,9 @@ from dlvr_plugin.core.declarations import Range, check_arguments
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.registries import DATASET_REGISTRY, register_in
 from dlvr_plugin.data.any_degradation import log_degradation
-from dlvr_plugin.data.clip_lists import read_clip_names
+from dlvr_plugin.data.clip_lists import choose_clips, pads_beyond
 from dlvr_plugin.data.clips.clip_reader import ClipReader
+from dlvr_plugin.data.clips.clip_store import check_pair
 from dlvr_plugin.data.clips.dataset_origin import check_ground_truth
 from dlvr_plugin.data.clips.related_clips import open_related
 from dlvr_plugin.data.crops import check_scale, crop_frames, to_float
@@ -227,14 +228,8 @@ class ClipTestDataset(Dataset):
 
     def _choose_clips(self) -> list[str]:
         readers = self._readers
-        available = list(dict.fromkeys(name for reader in readers for name in reader.names))
-        chosen, excluded = (
-            read_clip_names(getattr(self.options, key), available, f'{self.name}.{key}', readers[0].root)
-            for key in ('clips', 'exclude_clips')
-        )
-        found = [name for name in available if (not chosen or name in chosen) and name not in excluded]
-        if not found:
-            raise DataError(f'{self.name}: no clips in {readers[0].root} remain after filtering.')
+        available = dict.fromkeys(name for reader in readers for name in reader.names)
+        found = choose_clips(available, vars(self.options), readers[0].root, self.name)
         for name in found:
             for reader in readers:
                 if name not in reader.names:
@@ -251,32 +246,20 @@ class ClipTestDataset(Dataset):
         """
         length = self._source.reader.num_frames(clip)
         if self._gt is not None and self._gt.reader.num_frames(clip) != length:
+            if self._gt.reader.store and self._source.reader.store:
+                check_pair(self._gt.reader.store, self._source.reader.store, clip)  # names the missing frame
             raise DataError(
                 f'{self.name}: clip {clip} has {length} frames in {self._source.reader.root}, but '
-                f'{self._gt.reader.num_frames(clip)} in {self._gt.reader.root}.{self._first_missing(clip)}'
+                f'{self._gt.reader.num_frames(clip)} in {self._gt.reader.root}.'
             )
         length = min(length, self.options.max_frames or length)
-        if self.is_windowed and length < self.num_frame:
-            reached = {index for frame in range(length) for index in self._window(frame, length)}
-            if min(reached) < 0 or max(reached) >= length:
-                raise DataError(
-                    f'{self.name}: clip {clip} in {self._source.reader.root} has {length} frames, which is too short '
-                    f'for num_frame {self.num_frame} with the padding mode {self.options.padding}. '
-                    'Set padding: replicate, or add the clip to exclude_clips.'
-                )
+        if self.is_windowed and pads_beyond(length, self.num_frame, self.options.padding):
+            raise DataError(
+                f'{self.name}: clip {clip} in {self._source.reader.root} has {length} frames, which is too short for '
+                f'num_frame {self.num_frame} with the padding mode {self.options.padding}. Set padding: replicate, or '
+                'add the clip to exclude_clips.'
+            )
         return length
-
-    def _first_missing(self, clip: str) -> str:
-        """Return an error hint identifying the first frame that is missing from either the LQ or the GT clip.
-
-        Returns an empty string if no frame is missing or if frame file names are unavailable.
-        """
-        names = [reader.frame_names(clip) for reader in self._readers]
-        for reader, own, other in zip(self._readers, names, reversed(names), strict=True):
-            for name in other or ():
-                if own is not None and name not in own:
-                    return f' Frame {name} is missing from {reader.root}.'
-        return ''
 
     def _list_frames(self) -> dict[str, list[Any]]:
         info: dict[str, list[Any]] = {'lq_path': [], 'folder': [], 'idx': [], 'border': []}

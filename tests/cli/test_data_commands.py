@@ -69,7 +69,7 @@ def test_rerunning_prepare_builds_only_missing_datasets(clip_root, errors):
         (['--lq-source', 'X4', '--degradation', 'BI'], '--lq-source.*--degradation'),
         (['--lq-source', 'X4', '--lq-target', 'y', '--downscale', '2'], '--downscale.*--lq-source'),
         (['--downscale', '0'], '--downscale.*got 0'),
-        (['--clips', '009'], 'GT.*009.*000, 001, 002'),
+        (['--clips', '009'], '--clips: 009.*GT.*000'),
         (['--degradation', 'BD', '--sigma', '-1'], '--degradation.sigma.*got -1'),
     ],
 )

@@ -14,7 +14,7 @@ from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data import ClipDataset, ClipTestDataset
 from dlvr_plugin.data.clips.clip_reader import ClipReader
-from dlvr_plugin.data.clips.frame_numbers import missing_numbers
+from dlvr_plugin.data.clips.frame_numbers import find_missing
 from dlvr_plugin.data.preparation.items import safe_name
 from dlvr_plugin.tools.restoration.discovery import find_sources
 from tests.cli.datasets import check, dataset_options, prepare
@@ -105,7 +105,7 @@ def test_selection_of_nested_clips_is_readable(tmp_path):
 def test_gap_in_names_with_prefix_or_suffix_is_reported(tmp_path, host_log, capsys, pattern):
     names = [pattern.format(number) for number in (1, 2, 14, 15)]
     write_frames(tmp_path / 'source/a', names)
-    assert missing_numbers(names) == '3 to 13'
+    assert find_missing(names) == f'{pattern.format(3)} to {pattern.format(13)}'
     assert check(tmp_path / 'source') == prepare(tmp_path / 'source', tmp_path / 'gt.lmdb') == 0
     assert any(pattern.format(3) in line for line in host_log)
     assert pattern.format(3) in capsys.readouterr().out

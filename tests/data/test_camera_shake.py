@@ -1,5 +1,6 @@
 """Tests for motion blur from camera shake."""
 
+import json
 import random
 
 import numpy as np
@@ -8,6 +9,7 @@ import torch
 from scipy import ndimage
 
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.data.clips.store_writer import changed_settings
 from dlvr_plugin.data.preparation.build import describe_store
 from dlvr_plugin.data.preparation.items import Processing
 from dlvr_plugin.data.realistic import RealisticDegradation
@@ -58,8 +60,11 @@ def test_excessive_length_is_rejected():
 
 
 @pytest.mark.parametrize('preset', ['phone', 'camera_shake'])
-def test_datasets_record_shake_only_if_it_is_used(tmp_path, preset):
-    """Datasets of version 0.3 have no such key, and are reused only if their settings match."""
+def test_description_without_a_shake_entry_has_the_same_settings(tmp_path, preset):
+    """Datasets up to version 0.11 omit an unused entry, and are reused only if their settings match."""
     copy = StoredCopy(degradation=RealisticDegradation.from_options({'preset': preset}, scale=1))
     description = describe_store(tmp_path / 'a', tmp_path / 'b', Processing(degradation=copy))
-    assert ('shake' in description['degradation']['degradation']['options']) == (preset == 'camera_shake')
+    stored = json.dumps(description).replace('"shake": null, ', '').replace(', "shake": null', '')
+    assert ('"shake"' in stored) == (preset == 'camera_shake')
+    (tmp_path / '.prepare.json').write_text(stored)
+    assert changed_settings(tmp_path, description) == {}

@@ -177,7 +177,7 @@ def test_mismatched_lq_and_gt_clips_are_reported(clip_root, tmp_path):
     with pytest.raises(DataError, match='clip 000.*16x20.*64x80.*scale 2'):
         ClipTestDataset(options(clip_root, scale=2))[0]
     (clip_root / 'X4/001/00000003.png').unlink()
-    with pytest.raises(DataError, match='clip 001 .*6 frames.*X4.* 7 .*GT.*00000003.*X4'):
+    with pytest.raises(DataError, match='Clip 001 .*6 frames.*X4.* 7 .*GT.*00000003.*X4'):
         ClipTestDataset(options(clip_root))
     shutil.rmtree(clip_root / 'X4/001')
     with pytest.raises(DataError, match=r'clip 001 .*missing.*X4.*exclude_clips'):

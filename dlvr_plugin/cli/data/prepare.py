@@ -268,14 +268,14 @@ def _check_settings(job: _Job) -> None:
     """Raise FileExistsError if a complete dataset has other settings. A moved source is compared later, by content."""
     from dlvr_plugin.core.typed_values import as_yaml
     from dlvr_plugin.data.clips.dataset_origin import SOURCE_FILES, locate, read_description
-    from dlvr_plugin.data.clips.store_writer import StoreWriter, check_replaceable
+    from dlvr_plugin.data.clips.store_writer import changed_settings, check_replaceable
     from dlvr_plugin.data.preparation.build import describe_store
 
     root, target, processing, selection = job
-    changed = StoreWriter.changed_settings(target, describe_store(root, target, processing, **selection))
+    changed = changed_settings(target, describe_store(root, target, processing, **selection))
     if 'source' in changed and (recorded := changed['source'][0]):
         _require(root)
-        if SOURCE_FILES in read_description(target) or locate(target, recorded).resolve() == root.resolve():
+        if read_description(target)[SOURCE_FILES] or locate(target, recorded).resolve() == root.resolve():
             del changed['source']
     if changed:
         check_replaceable(target)  # --force is suggested only if it would help
@@ -356,12 +356,11 @@ def _lq_jobs(args: argparse.Namespace) -> list[_Job]:
 
 def _check_kind_of_source(args: argparse.Namespace) -> None:
     """Reject the flags that do not apply to a source of frames or single images."""
-    from dlvr_plugin.data.clips.clip_store import ClipStore
-    from dlvr_plugin.data.clips.folder_contents import find_videos
+    from dlvr_plugin.data.clips.clip_reader import find_clips
 
-    if find_videos(args.source, args.without[args.source]):
+    store = find_clips(args.source, subfolder=args.subfolder, without=args.without[args.source])
+    if isinstance(store, dict):
         return
-    store = ClipStore(args.source, subfolder=args.subfolder, without=args.without[args.source])
     reject_unused(args, VIDEO_FLAGS, f'{args.source} contains frames, not videos')
     if not store.has_single_images:
         return
@@ -420,17 +419,18 @@ def _check_pairs(args: argparse.Namespace, lq_subfolder: str) -> None:
 
     Preparing a dataset can take hours, so mismatches are reported up front.
     """
-    from dlvr_plugin.data.clips.clip_store import ClipStore, check_pair
-    from dlvr_plugin.data.clips.folder_contents import has_videos
+    from dlvr_plugin.data.clips.clip_reader import find_clips
+    from dlvr_plugin.data.clips.clip_store import check_pair
 
-    if videos := next(filter(has_videos, (args.source, args.lq_source)), None):
+    gt_store = find_clips(args.source, subfolder=args.subfolder, without=args.without[args.source])
+    lq_store = find_clips(args.lq_source, subfolder=lq_subfolder, without=args.without[args.lq_source])
+    if isinstance(gt_store, dict) or isinstance(lq_store, dict):
+        videos = args.source if isinstance(gt_store, dict) else args.lq_source
         raise InvalidValueError(
             f'--lq-source requires frames on both sides, because videos can be split into different scenes, but got '
             f'video in {videos}. Give both versions the same file names, convert each with dlvr data prepare SOURCE '
             'TARGET --scene-threshold 0, and pass the results to dlvr options new as --gt and --lq.'
         )
-    gt_store = ClipStore(args.source, subfolder=args.subfolder, without=args.without[args.source])
-    lq_store = ClipStore(args.lq_source, subfolder=lq_subfolder, without=args.without[args.lq_source])
     lq_store.name_images_like(gt_store.clips)
     for name in args.clips or {**gt_store.clips, **lq_store.clips}:
         if name not in args.exclude_clips:

@@ -6,6 +6,7 @@ import os
 import posixpath
 import re
 from collections.abc import Collection, Iterable, Sequence
+from itertools import islice
 from pathlib import Path
 
 from dlvr_plugin.core.errors import DataError
@@ -18,7 +19,6 @@ PREVIEW_PAGE, PREVIEW_MARK = 'index.html', '<meta name="generator" content="dlvr
 
 _DEEPEST = 3  # the number of folder levels that are searched for images, so that errors can point to them
 _SHARP = 'sharp', 'gt'  # common name prefixes of ground-truth folders
-_SHOWN = 3  # the number of names listed in an error message
 _INSIDE_TOKEN = re.compile(r'\d\d|[^\W\d_]{2}')  # two digits or two letters, so that frame1 does not match frame10
 
 
@@ -43,6 +43,15 @@ def list_visible(folder: str | Path) -> list['os.DirEntry[str]']:
 def log_once(message: str, level: int = logging.WARNING) -> None:
     """Log a message only once, even if a folder is scanned repeatedly."""
     logging.getLogger('basicsr').log(level, message)
+
+
+def list_some(names: Collection[object], most: int = 5) -> str:
+    """Join the first ``most`` names for a message, and count the rest.
+
+    >>> list_some('abcd', 2)
+    'a, b and 2 more'
+    """
+    return ', '.join(map(str, islice(names, most))) + (f' and {len(names) - most} more' if len(names) > most else '')
 
 
 def list_folders(folder: str | Path) -> list[str]:
@@ -174,6 +183,6 @@ def _check_nested_folders(root: Path, folders: list[str]) -> None:
         if other := next((part for part in common if not part.lower().startswith(_SHARP) and part != wanted), None):
             hint = f' For pairs, also prepare --subfolder {other}, and pass both results as --gt and --lq.{hint}'
     raise DataError(
-        f'{root} contains no clips. The images are nested deeper, for example in {", ".join(found[:_SHOWN])} under '
+        f'{root} contains no clips. The images are nested deeper, for example in {list_some(found)} under '
         f'{root / above}. If these folders are the clips, pass {root / above}.{hint}'
     )

@@ -3,23 +3,21 @@
 PyAV is imported only for video files, so that the datasets work without it.
 """
 
-import hashlib
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from hashlib import sha256
 from itertools import chain, islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
 import numpy as np
 
-from dlvr_plugin.core.choices import VIDEO_SUFFIXES
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import hash_file
-from dlvr_plugin.data.clips.clip_folders import IMAGE_SUFFIXES, common_suffix
-from dlvr_plugin.data.clips.clip_store import ClipStore, NoClipsError, read_records
+from dlvr_plugin.data.clips.clip_folders import common_suffix
+from dlvr_plugin.data.clips.clip_store import ClipStore
 from dlvr_plugin.data.clips.folder_contents import find_videos
-from dlvr_plugin.data.clips.lmdb_records import RawRecord
 from dlvr_plugin.data.video.reading import VideoReading
 
 if TYPE_CHECKING:
@@ -27,8 +25,21 @@ if TYPE_CHECKING:
 
 ClipKind = Literal['frames', 'videos']
 
-_LIST = 'meta_info.txt'  # the frame list of an LMDB dataset
 _BATCH = 32  # frames per hashing task
+
+
+def find_clips(
+    root: Path, *, subfolder: str = '', allow_images: bool = True, without: Collection[Path] = ()
+) -> ClipStore | dict[str, Path]:
+    """Return the clips at a path: a ``ClipStore`` for frames, or the file of each video by clip name.
+
+    See ``ClipStore`` for the arguments, and ``find_videos`` for folders that contain both videos and images.
+
+    Raises:
+        DataError: The root does not exist, contains no clips, or contains both videos and frame folders.
+    """
+    videos = find_videos(root, without)
+    return videos or ClipStore(root, subfolder=subfolder, allow_images=allow_images, without=without)
 
 
 class ClipReader:
@@ -42,6 +53,8 @@ class ClipReader:
         without: Files and folders under ``root`` to ignore.
 
     Attributes:
+        store: The frames, or None for videos.
+        videos: The file of each video by clip name.
         cut_videos: Maps the name of each truncated video to a warning message.
 
     Raises:
@@ -60,8 +73,9 @@ class ClipReader:
         self.without = without
         self.root, self.allow_cut_videos, self.reading = Path(root), allow_cut_videos, reading
         self.cut_videos: dict[str, str] = {}
-        self._videos = find_videos(self.root, without)
-        self._store = None if self._videos else _open_store(self.root, without, allow_images=allow_images)
+        found = find_clips(self.root, allow_images=allow_images, without=without)
+        self.store = found if isinstance(found, ClipStore) else None
+        self.videos = found if isinstance(found, dict) else {}
         self._sources: dict[Path, VideoSource] = {}
         self._num_frames: dict[str, int] = {}
         self._digests: dict[str, list[str]] = {}  # the file digests of each clip that has been hashed
@@ -69,35 +83,35 @@ class ClipReader:
     @property
     def kind(self) -> ClipKind:
         """The storage format of the clips, either 'frames' or 'videos'."""
-        return 'frames' if self._store else 'videos'
+        return 'frames' if self.store else 'videos'
 
     @property
     def names(self) -> list[str]:
         """The sorted clip names."""
-        return list(self._store.clips if self._store else self._videos)
+        return list(self.store.clips if self.store else self.videos)
 
     @property
     def nested_videos(self) -> list[Path]:
         """The videos in subfolders, if there are also videos at the top level."""
-        nested = [path for path in self._videos.values() if path.parent != self.root]
-        return nested if len(nested) < len(self._videos) else []
+        nested = [path for path in self.videos.values() if path.parent != self.root]
+        return nested if len(nested) < len(self.videos) else []
 
     def name_like(self, known: Sequence[str]) -> None:
         """Strip a common suffix, such as ``_x4``, from the clip names so that they match the ``known`` names."""
         if suffix := common_suffix(known, self.names):
-            self._videos = {name.removesuffix(suffix): path for name, path in self._videos.items()}
-            if self._store:
-                self._store.clips = {name.removesuffix(suffix): clip for name, clip in self._store.clips.items()}
+            self.videos = {name.removesuffix(suffix): path for name, path in self.videos.items()}
+            if self.store:
+                self.store.clips = {name.removesuffix(suffix): clip for name, clip in self.store.clips.items()}
 
     def name_images_like(self, known: Sequence[str]) -> None:
         """Strip a common suffix from image names to match the ``known`` names. Only affects single-image datasets."""
-        if self._store:
-            self._store.name_images_like(known)
+        if self.store:
+            self.store.name_images_like(known)
 
     def name_video_like(self, other: 'ClipReader') -> None:
         """If both roots are single video files, use the other clip's name, because the two can only be a pair."""
         if self.root.is_file() and other.root.is_file():
-            self._videos = dict(zip(other.names, self._videos.values(), strict=True))
+            self.videos = dict(zip(other.names, self.videos.values(), strict=True))
 
     def num_frames(self, clip: str) -> int:
         """Return the number of frames in a clip. For a video, this decodes the entire file, which can be slow.
@@ -105,8 +119,8 @@ class ClipReader:
         Raises:
             DataError: A video is truncated or interlaced, and the arguments of the reader do not allow that.
         """
-        if self._store:
-            return len(self._store.clips[clip].frames)
+        if self.store:
+            return len(self.store.clips[clip].frames)
         if clip not in self._num_frames:
             self._num_frames[clip] = self._source(clip).count_frames(on_cut=self._on_cut(clip))
         return self._num_frames[clip]
@@ -114,7 +128,7 @@ class ClipReader:
     def _source(self, clip: str) -> 'VideoSource':
         from dlvr_plugin.data.video.source import open_source
 
-        path = self._videos[clip]
+        path = self.videos[clip]
         if path not in self._sources:
             self._sources[path] = open_source(path, self.reading)
         return self._sources[path]
@@ -127,11 +141,11 @@ class ClipReader:
 
     def frame_names(self, clip: str) -> list[str] | None:
         """Return the file names of a clip's frames without extensions, or None if the clip is a video."""
-        return self._store.clips[clip].frame_names if self._store else None
+        return self.store.clips[clip].frame_names if self.store else None
 
     def frame_rate(self, clip: str) -> float | None:
         """Return the frame rate from a video's metadata, or None if the clip is stored as frames."""
-        return None if self._store else self._source(clip).frame_rate
+        return None if self.store else self._source(clip).frame_rate
 
     def hash_files(self, clip: str) -> dict[str, str]:
         """Return the SHA-256 hex digests of a clip's frame files, LMDB records or video file, keyed by name.
@@ -141,10 +155,10 @@ class ClipReader:
         Raises:
             DataError: A frame is missing or empty.
         """
-        if not self._store:
-            names, digests = [self._videos[clip].name], [hash_file(self._videos[clip])]
+        if not self.store:
+            names, digests = [self.videos[clip].name], [hash_file(self.videos[clip])]
         else:
-            names = [Path(frame).name for frame in self._store.clips[clip].frames]
+            names = [Path(frame).name for frame in self.store.clips[clip].frames]
             first = self._hash_frames(clip, range(1))  # opens the LMDB first, as two threads cannot open it at once
             batches = [range(start, min(start + _BATCH, len(names))) for start in range(1, len(names), _BATCH)]
             with ThreadPoolExecutor() as pool:
@@ -153,33 +167,19 @@ class ClipReader:
         return dict(zip(names, digests, strict=True))
 
     def _hash_frames(self, clip: str, indices: Iterable[int]) -> list[str]:
-        assert self._store is not None
-        return [_hash(self._store.read_bytes(self._store.clips[clip], index)) for index in indices]
-
-    def hash_list(self) -> dict[str, str] | None:
-        """Return the SHA-256 of an LMDB dataset's ``meta_info.txt``, or None if the clips are not in an LMDB.
-
-        An evaluation may record only this hash. It detects pixel changes
-        only in raw (uncompressed) datasets, whose ``meta_info.txt`` lists a checksum for each frame.
-        """
-        if not self._store or not self._store.is_lmdb:
-            return None
-        return {_LIST: hash_file(self.root / _LIST)}
-
-    def list_has_checksums(self) -> bool:
-        """Return True if the ``meta_info.txt`` of an LMDB dataset has a checksum for every frame."""
-        return all(record.checksum for record in read_records(self.root))
+        assert self.store is not None
+        return [sha256(self.store.read_bytes(self.store.clips[clip], index)).hexdigest() for index in indices]
 
     def check_frames(self, clips: Iterable[str]) -> None:
         """Check the image headers and raise DataError if a frame cannot be losslessly converted to 8-bit RGB."""
-        if self._store:
-            self._store.check_frames(self._store.clips[clip] for clip in clips)
+        if self.store:
+            self.store.check_frames(self.store.clips[clip] for clip in clips)
 
     def where(self, clip: str, index: int) -> str:
         """Return the location of a frame for use in error messages."""
-        if self._store:
-            return self._store.where(self._store.clips[clip], index)
-        return f'{self._videos[clip]} (clip {clip}, frame {index})'
+        if self.store:
+            return self.store.where(self.store.clips[clip], index)
+        return f'{self.videos[clip]} (clip {clip}, frame {index})'
 
     def read_frames(self, clip: str, start: int = 0, stop: int | None = None) -> Iterator[np.ndarray]:
         """Yield the images (h, w, 3), BGR, uint8, of a clip from ``start`` (inclusive) to ``stop`` (exclusive).
@@ -188,18 +188,18 @@ class ClipReader:
             DataError: A frame is corrupt, has 16 bits per channel or transparent pixels, or has changed since
                 ``hash_files`` was called. Also raised for a truncated video.
         """
-        if self._store:
+        if self.store:
             for index in range(start, self.num_frames(clip) if stop is None else stop):
-                yield self._read(self._store, clip, index)
+                yield self._read(self.store, clip, index)
         else:  # videos are always decoded from the beginning
             yield from islice(self._source(clip).read_bgr(on_cut=self._on_cut(clip)), start, stop)
             if clip in self._digests:
-                self._check_unchanged(clip, 0, hash_file(self._videos[clip]))
+                self._check_unchanged(clip, 0, hash_file(self.videos[clip]))
 
     def _read(self, store: ClipStore, clip: str, index: int) -> np.ndarray:
         content = store.read_bytes(store.clips[clip], index)
         if clip in self._digests:
-            self._check_unchanged(clip, index, _hash(content))
+            self._check_unchanged(clip, index, sha256(content).hexdigest())
         return store.decode(content, store.clips[clip], index, strict=True)
 
     def _check_unchanged(self, clip: str, index: int, digest: str) -> None:
@@ -208,19 +208,3 @@ class ClipReader:
                 f'{self.where(clip, index)} has changed while it was being read. Make sure that no other '
                 'process is writing to it, then run the command again.'
             )
-
-
-def _hash(content: bytes | RawRecord) -> str:
-    return hashlib.sha256(content.content if isinstance(content, RawRecord) else content).hexdigest()
-
-
-def _open_store(root: Path, without: Collection[Path], *, allow_images: bool) -> ClipStore:
-    try:
-        return ClipStore(root, allow_images=allow_images, without=without)
-    except NoClipsError as error:
-        if (root / 'data.mdb').exists() or root.suffix == '.lmdb':
-            raise
-        raise DataError(
-            f'{root} contains neither frame folders ({", ".join(IMAGE_SUFFIXES)}) nor video files '
-            f'({", ".join(VIDEO_SUFFIXES[:4])}, etc.).'
-        ) from error

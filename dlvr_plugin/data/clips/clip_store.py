@@ -5,12 +5,12 @@ import os
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from itertools import islice
 from pathlib import Path
 from weakref import WeakSet
 
 import numpy as np
 
+from dlvr_plugin.core.choices import VIDEO_SUFFIXES
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.files import what_is_wrong_with
 from dlvr_plugin.core.filesystem.regular_files import (
@@ -32,12 +32,18 @@ from dlvr_plugin.data.clips.clip_folders import (
     log_once,
 )
 from dlvr_plugin.data.clips.folder_contents import describe_invalid_root, reject_videos
-from dlvr_plugin.data.clips.frame_numbers import find_gaps
-from dlvr_plugin.data.clips.images import Channels, DecodeFlag, decode_frame, decode_image, read_channels
-from dlvr_plugin.data.clips.lmdb_records import LmdbFile, RawRecord, find_lmdb_problem, is_raw, open_lmdb, prefetch
+from dlvr_plugin.data.clips.frame_numbers import find_missing
+from dlvr_plugin.data.clips.images import Channels, decode_frame, read_channels
+from dlvr_plugin.data.clips.lmdb_records import (
+    LmdbFile,
+    check_lmdb,
+    decode_raw,
+    is_raw,
+    open_lmdb,
+    prefetch,
+)
 
 _MOST_HEADERS, _MOST_DECODED = 10_000, 50  # the maximum numbers of frames that are checked before a run
-_MOST_MISSING = 1000
 _HEADER = 2**12  # the number of bytes that are read to parse a record's image header
 _META_LINE = re.compile(r'(?P<name>.+) (?P<number>\d+) \((?P<height>\d+),(?P<width>\d+)(,\d+)?\)')
 _DOWNLOAD_FOLDER = re.compile(r'^X\d/|/(GT|input)$')
@@ -92,10 +98,6 @@ class Record:
         return f'{line} {self.checksum}' if self.checksum else line
 
 
-class NoClipsError(DataError):
-    """Raised when a folder contains no clips."""
-
-
 class ClipStore:
     """A dataset of clips, stored as frame folders or as an LMDB.
 
@@ -132,9 +134,9 @@ class ClipStore:
         self.clips = {clip.name: clip for clip in found}
         if not self.clips:
             reject_videos(self.root)
-            raise NoClipsError(
+            raise DataError(
                 f'{self.root} contains no clips. Expected one subfolder of images ({", ".join(IMAGE_SUFFIXES)}) per '
-                'clip.'
+                f'clip. Some commands also accept videos ({", ".join(VIDEO_SUFFIXES[:4])}, etc.).'
             )
 
     @property
@@ -188,8 +190,7 @@ class ClipStore:
                     f'the clip have size {sizes[record.clip]}.'
                 )
             keys.setdefault(record.clip, []).append(record.key)
-        if problem := find_lmdb_problem(self.root):
-            raise DataError(problem)
+        check_lmdb(self.root)
         for name in sorted(keys):
             yield Clip(name, tuple(sorted(keys[name], key=frame_order)), sizes[name], is_lmdb=True)
 
@@ -207,30 +208,27 @@ class ClipStore:
 
     def decode(
         self,
-        content: bytes | RawRecord,
+        content: bytes | memoryview,
         clip: Clip,
         index: int,
         *,
         strict: bool = False,
-        flag: DecodeFlag = 'color',
         on_loss: Callable[[str], None] | None = None,
     ) -> np.ndarray:
         """Decode a frame from the bytes returned by ``read_bytes``. See ``read`` for the return value and exceptions.
 
-        ``flag`` is the color mode of ``decode_image``. If the conversion to 8-bit RGB is lossy, ``on_loss`` receives
-        the reason. Without ``on_loss``, ``strict`` raises DataError instead.
+        If the conversion to 8-bit RGB is lossy, ``on_loss`` receives the reason. Without ``on_loss``, ``strict`` raises
+        DataError instead.
         """
 
         def reject(loss: str) -> None:
             if strict:
                 raise DataError(f'{self.where(clip, index)} {loss}. {self.how_to_convert}')
 
-        if isinstance(content, RawRecord):
-            image = content.decode()
-        elif flag == 'color':
-            image = decode_frame(content, self._source(clip, index), on_loss=on_loss or reject)
+        if self.is_lmdb and is_raw(content):
+            image = decode_raw(content, self._source(clip, index))
         else:
-            image = decode_image(content, self._source(clip, index), flag=flag)
+            image = decode_frame(content, self._source(clip, index), on_loss=on_loss or reject)
         if clip.size is not None and image.shape[:2] != clip.size:
             raise DataError(
                 f'{self.where(clip, index)} is {image.shape[0]}x{image.shape[1]} pixels (h x w), but the frame size of '
@@ -287,20 +285,17 @@ class ClipStore:
         except DataError:
             return None
 
-    def read_bytes(self, clip: Clip, index: int) -> bytes | RawRecord:
+    def read_bytes(self, clip: Clip, index: int) -> bytes | memoryview:
         """Return the stored bytes of a frame without decoding them. Raise DataError if it is missing or empty."""
-        source = self._source(clip, index)
-        if not self.is_lmdb:
-            content: bytes | memoryview = read_regular(self.root / clip.frames[index], most_bytes=MOST_BYTES_OF_IMAGE)
-        else:
+        if self.is_lmdb:
             content = self._find_record(clip, index)
-            if is_raw(content):
-                return RawRecord(content, source)
+        else:
+            content = read_regular(self.root / clip.frames[index], most_bytes=MOST_BYTES_OF_IMAGE)
         if not content:
-            raise DataError(f'{source} is empty.')
-        if isinstance(content, memoryview):  # a memory-mapped LMDB record that is about to be read in full
+            raise DataError(f'{self._source(clip, index)} is empty.')
+        if isinstance(content, memoryview) and not is_raw(content):  # it is about to be read in full
             prefetch([np.frombuffer(content, np.uint8)])
-        return bytes(content)
+        return content
 
     def _find_record(self, clip: Clip, index: int) -> memoryview | bytes:
         if self._lmdb is None:
@@ -399,19 +394,13 @@ def format_meta_line(name: str, num_frames: int, size: tuple[int, ...]) -> str:
     return f'{name} {num_frames} ({size[0]},{size[1]},3)\n'
 
 
-def missing_frames(clip: Clip) -> list[str]:
-    """Return the names of up to 1,000 frames that are missing from a clip's numbering. See ``find_gaps``."""
-    return list(islice((name for gap in find_gaps(clip.frame_names) for name in gap.names()), _MOST_MISSING))
-
-
 def describe_missing(clip: Clip) -> str | None:
     """Return the predicate of a message about the gaps in a clip's numbering, or None if there are none."""
-    if not (missing := missing_frames(clip)):
+    if not (missing := find_missing(clip.frame_names)):
         return None
     return (
-        f'is missing frames: {", ".join(missing[:5])}{" and more" * (len(missing) > 5)}. Add them, move each part '
-        'into its own clip folder, or renumber the frames if they are consecutive. For unrelated photographs, pass '
-        'their own folder instead of its parent.'
+        f'is missing frames: {missing}. Add them, move each part into its own clip folder, or renumber the frames if '
+        'they are consecutive. For unrelated photographs, pass their own folder instead of its parent.'
     )
 
 
@@ -443,4 +432,7 @@ def check_pair(gt_store: ClipStore, lq_store: ClipStore, name: str) -> None:
     for store, some, others in ((gt_store, set(gt_names), plain), (lq_store, set(plain), gt_names)):
         for frame in others:
             if frame not in some:
-                raise DataError(f'Frame {name}/{frame} is missing from {store.root}.')
+                raise DataError(
+                    f'Clip {name} has {len(lq_names)} frames in {lq_store.root}, and {len(gt_names)} in '
+                    f'{gt_store.root}. Frame {name}/{frame} is missing from {store.root}.'
+                )

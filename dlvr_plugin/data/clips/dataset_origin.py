@@ -13,8 +13,11 @@ from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import read_json
 from dlvr_plugin.core.platforms import relative_path
 from dlvr_plugin.data.clips.clip_folders import DESCRIPTION, log_once
+from dlvr_plugin.stored.datasets import upgrade_description
 
-PIXELS, GROUND_TRUTH, SOURCE_FILES = 'pixels', 'ground_truth', 'source_files'  # keys of the description
+# The keys of the description that are not settings.
+PIXELS, GROUND_TRUTH, SOURCE_FILES = 'pixels', 'ground_truth', 'source_files'
+WARNINGS, ANY_SCRIPT, STAMPED = 'warnings', 'any_script', 'stamped'
 REBUILD = 'To rebuild it, run its dlvr data prepare command again with --force.'
 
 
@@ -28,7 +31,7 @@ class Doubt(NamedTuple):
 
 def read_description(root: Path) -> dict[str, Any]:
     """Return the description that ``dlvr data prepare`` stored in a dataset, or an empty dict for other datasets."""
-    return dict(read_json(root / DESCRIPTION)) if os.path.isfile(root / DESCRIPTION) else {}
+    return upgrade_description(read_json(root / DESCRIPTION)) if os.path.isfile(root / DESCRIPTION) else {}
 
 
 def locate(root: Path, stored: str) -> Path:
@@ -44,26 +47,20 @@ def describe_ground_truth(gt: Path, lq: Path) -> dict[str, Any]:
 
 def ground_truth_of(lq: Path) -> Path | None:
     """Return the path of the ground truth that a dataset was prepared for, or None if it has none."""
-    return _ground_truth_in(read_description(lq), lq)
-
-
-def _ground_truth_in(description: dict[str, Any], lq: Path) -> Path | None:
-    if GROUND_TRUTH in description:
-        return locate(lq, description[GROUND_TRUTH]['path'])
-    return locate(lq, description['source']) if description.get('degradation') else None
+    entry = read_description(lq).get(GROUND_TRUTH)
+    return locate(lq, entry['path']) if entry else None
 
 
 def compare_ground_truth(gt: Path, lq: Path) -> Doubt | None:
     """Compare a ground-truth dataset with the ground truth that ``lq`` was prepared for."""
-    of_lq = read_description(lq)
-    if (original := _ground_truth_in(of_lq, lq)) is None or not (of_gt := read_description(gt)):
+    if not (entry := read_description(lq).get(GROUND_TRUTH)) or not (of_gt := read_description(gt)):
         return None
-    recorded, current = of_lq.get(GROUND_TRUTH, {}).get(PIXELS), of_gt.get(PIXELS)
+    original, recorded, current = locate(lq, entry['path']), entry[PIXELS], of_gt[PIXELS]
     is_original = original.resolve() == gt.resolve()
     if not recorded or not current:
         if current and is_original:
             return Doubt('suspect', f'cannot be verified, and its ground truth {gt} has been rebuilt since. {REBUILD}')
-        return Doubt('unverified', f'cannot be verified against {gt}, because an earlier release prepared one of them.')
+        return Doubt('unverified', f'cannot be verified against {gt}, because one of them records no checksums.')
     changed = next((name for name, digest in recorded.items() if current.get(name, digest) != digest), None)
     if changed is None:
         return None

@@ -3,7 +3,6 @@
 import logging
 import os
 import re
-from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Sequence
 from itertools import pairwise
 from pathlib import Path
@@ -20,6 +19,7 @@ from dlvr_plugin.data.clips.clip_folders import (
     by_number,
     is_preview,
     list_frames,
+    list_some,
     list_visible,
     log_once,
 )
@@ -32,7 +32,6 @@ _PREPARATION_PAGES = {
     'demo_video': 'docs/tutorial.md',
 }
 _MIN_SEQUENCE = 24  # this many consecutively numbered images count as frames even if there are also videos
-_MAX_LISTED, _MAX_NAMED = 3, 20
 
 
 class Contents(NamedTuple):
@@ -244,21 +243,7 @@ def is_video(path: Path) -> bool:
         return False
 
 
-def name_some(paths: Sequence[Path]) -> str:
-    """List the file names, or summarize them as counts per extension if there are many.
-
-    >>> name_some([Path('a/folder.jpg'), Path('a/notes.txt')])
-    'folder.jpg, notes.txt'
-    >>> name_some([Path(f'{number}.jpg') for number in range(4)])
-    '4 x .jpg'
-    """
-    if len(paths) <= _MAX_LISTED:
-        return ', '.join(path.name for path in paths)
-    kinds = Counter(path.suffix.lower() or path.name for path in paths)
-    return ', '.join(f'{count} x {kind}' for kind, count in kinds.most_common())
-
-
 def list_below(root: Path, paths: Collection[Path]) -> str:
     """List up to 20 paths relative to ``root``, and count the rest."""
     names = sorted((path.name if path == root else path.relative_to(root).as_posix() for path in paths), key=by_number)
-    return ', '.join(names[:_MAX_NAMED]) + (f' and {len(names) - _MAX_NAMED} more' if names[_MAX_NAMED:] else '')
+    return list_some(names, 20)

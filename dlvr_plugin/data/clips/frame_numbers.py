@@ -2,36 +2,22 @@
 
 import re
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from itertools import pairwise
-from typing import NamedTuple
 
-_MOST_LISTED = 10
-
-
-class Gap(NamedTuple):
-    """Consecutive frames that are missing from a sequence."""
-
-    numbers: range
-    prefix: str
-    width: int  # the number of digits, including leading zeros
-    suffix: str
-
-    def names(self) -> Iterator[str]:
-        """Yield the names of the missing frames."""
-        return (f'{self.prefix}{number:0{self.width}d}{self.suffix}' for number in self.numbers)
+from dlvr_plugin.data.clips.clip_folders import list_some
 
 
-def find_gaps(names: Sequence[str]) -> list[Gap]:
-    """Return the gaps in sorted frame names, which can have any prefix and suffix, and any step.
+def find_missing(names: Sequence[str]) -> str:
+    """List the gaps in sorted frame names, which can have any prefix and suffix, and any step. Return '' for none.
 
     The frame number is the number that most often is the only difference between two consecutive names. A gap is at
     least twice the smallest step, so that rounded timestamps are not gaps.
 
-    >>> [list(gap.names()) for gap in find_gaps(['f01_x4', 'f02_x4', 'f05_x4'])]
-    [['f03_x4', 'f04_x4']]
-    >>> find_gaps(['t0', 't33', 't67', 't100'])
-    []
+    >>> find_missing(['f01_x4', 'f02_x4', 'f05_x4', 'f07_x4'])
+    'f03_x4 to f04_x4, f06_x4'
+    >>> find_missing(['t0', 't33', 't67', 't100']), find_missing(['f10', 'f20', 'f30'])
+    ('', '')
     """
     steps: dict[int, list[tuple[list[str], int, int]]] = defaultdict(list)
     for before, after in pairwise(re.split('([0-9]+)', name) for name in names):
@@ -39,25 +25,12 @@ def find_gaps(names: Sequence[str]) -> list[Gap]:
         if len(before) == len(after) and len(changed) == 1 and (place := changed[0]) % 2:
             steps[place].append((before, int(before[place]), int(after[place])))
     if not steps:
-        return []
+        return ''
     place = max(steps, key=lambda place: (len(steps[place]), place))
     step = max(1, min(last - first for _, first, last in steps[place]))
-    return [
-        Gap(numbers, ''.join(parts[:place]), len(parts[place]), ''.join(parts[place + 1 :]))
-        for parts, first, last in steps[place]
-        if (numbers := range(first + step, last - step + 1, step))
-    ]
-
-
-def missing_numbers(names: Sequence[str]) -> str:
-    """Describe the gaps in the numbering of sorted frame names. Return an empty string if there are none.
-
-    >>> missing_numbers(['f1', 'f2', 'f3', 'f6', 'f7', 'f9'])
-    '4 to 5, 8'
-    >>> missing_numbers(['f10', 'f20', 'f30'])
-    ''
-    """
-    ends = [(gap.numbers[0], gap.numbers[-1]) for gap in find_gaps(names)]
-    named = [str(first) if first == last else f'{first} to {last}' for first, last in ends]
-    more = len(named) - _MOST_LISTED
-    return ', '.join(named[:_MOST_LISTED]) + (f' and {more} more gaps' if more > 0 else '')
+    gaps = []
+    for parts, first, last in steps[place]:
+        if numbers := range(first + step, last - step + 1, step):
+            prefix, width, suffix = ''.join(parts[:place]), len(parts[place]), ''.join(parts[place + 1 :])
+            gaps.append(' to '.join(f'{prefix}{end:0{width}d}{suffix}' for end in sorted({numbers[0], numbers[-1]})))
+    return list_some(gaps, 10)

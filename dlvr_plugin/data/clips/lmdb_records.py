@@ -71,23 +71,15 @@ def open_environment(root: str | Path, **options: Any) -> lmdb.Environment:
     return environment
 
 
-def find_lmdb_problem(root: str | Path) -> str | None:
-    """Return a message that explains why an LMDB cannot be read, or None if it is readable.
-
-    Call this before reading any records, because reading past the end of a truncated LMDB crashes the process.
-    """
-    file = Path(root) / 'data.mdb'
-    if not file.exists():
-        return f'{file} is missing.'
+def check_lmdb(root: Path) -> None:
+    """Raise DataError if an LMDB is missing, corrupt or truncated. Reading past its end would crash the process."""
+    check_regular(file := root / 'data.mdb')  # the lmdb library opens the file by name
     try:
-        check_regular(file)  # the lmdb library opens the file by name
-        return find_cut(open_environment(root), file)
-    except DataError as error:
-        return str(error)
+        if problem := find_cut(open_environment(root), file):
+            raise DataError(problem)
     except lmdb.Error as error:
-        if 'already open' in str(error):  # the user's own code has opened it
-            return None
-        return f'{file} cannot be read: {error}.'
+        if 'already open' not in str(error):  # by the user's own code, which does not prevent listing the clips
+            raise DataError(f'{file} cannot be read: {error}.') from error
 
 
 def find_cut(env: lmdb.Environment, file: Path) -> str | None:
@@ -101,14 +93,12 @@ class LmdbFile:
 
     def __init__(self, root: Path) -> None:
         self.root = root
-        check_regular(file := root / 'data.mdb')
+        check_lmdb(root)
         try:
             self._env = open_environment(root)
         except lmdb.Error as error:
             raise DataError(f'{root} cannot be opened as an LMDB: {error}.') from error
-        if problem := find_cut(self._env, file):
-            raise DataError(problem)
-        self._records = RecordMap(file)
+        self._records = RecordMap(root / 'data.mdb')
 
     def get(self, key: str) -> memoryview | bytes:
         """Return a record. Large records are returned as views of the memory-mapped file.
@@ -208,26 +198,22 @@ class RecordMap:
 def prefetch(arrays: Sequence[np.ndarray]) -> None:
     """Ask the operating system to read ahead the pages of memory-mapped arrays.
 
-    Without this, pages are read one at a time on first access. The function does nothing if ``madvise`` is unavailable.
+    Without this, pages are read one at a time on first access. Windows has no ``madvise``, so nothing is done there.
     """
-    if sys.platform == 'win32' or _madvise is None:
+    if sys.platform == 'win32':
         return
     for array in arrays:
         first = array.__array_interface__['data'][0]
         start = first - first % mmap.PAGESIZE
         length = sum((size - 1) * stride for size, stride in zip(array.shape, array.strides, strict=True))
-        _madvise(start, first + length + 1 - start, mmap.MADV_WILLNEED)  # only a hint, so errors are ignored
+        _madvise()(start, first + length + 1 - start, mmap.MADV_WILLNEED)  # only a hint, so errors are ignored
 
 
-def _find_madvise() -> Callable[[int, int, int], int] | None:
-    if not hasattr(mmap, 'MADV_WILLNEED'):
-        return None
+@functools.cache
+def _madvise() -> Callable[[int, int, int], int]:
     madvise = ctypes.CDLL(None).madvise
     madvise.argtypes = (ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int)
     return madvise
-
-
-_madvise = _find_madvise()
 
 
 def encode_raw(image: np.ndarray) -> bytes:

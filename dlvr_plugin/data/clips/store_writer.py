@@ -32,15 +32,22 @@ from dlvr_plugin.core.filesystem.stamps import stamp as with_stamp
 from dlvr_plugin.core.platforms import FileInUseError, rename
 from dlvr_plugin.data.clips.clip_folders import DESCRIPTION, frame_order
 from dlvr_plugin.data.clips.clip_store import Record, format_meta_line
-from dlvr_plugin.data.clips.dataset_origin import GROUND_TRUTH, PIXELS, SOURCE_FILES, read_description
+from dlvr_plugin.data.clips.dataset_origin import (
+    ANY_SCRIPT,
+    GROUND_TRUTH,
+    PIXELS,
+    SOURCE_FILES,
+    STAMPED,
+    WARNINGS,
+    read_description,
+)
 from dlvr_plugin.data.clips.lmdb_records import encode_raw
+from dlvr_plugin.stored.datasets import upgrade_journal
 
 CODECS: tuple[Codec, ...] = get_args(Codec)
 
 _COMMIT_BYTES = 2**26  # the size of a write batch, which is the most that is lost if the process is killed
-# Description keys that are not preparation settings.
-_WARNINGS, _ANY_SCRIPT, _STAMPED = 'warnings', 'any_script', 'stamped'
-_NOT_SETTINGS = (_WARNINGS, _ANY_SCRIPT, _STAMPED, PIXELS, GROUND_TRUTH, SOURCE_FILES)
+_NOT_SETTINGS = (WARNINGS, ANY_SCRIPT, STAMPED, PIXELS, GROUND_TRUTH, SOURCE_FILES)
 _META_FILES = ('meta_info.txt', 'meta_info_clips.txt')
 _JOURNAL = '.journal.jsonl'
 
@@ -206,9 +213,9 @@ class StoreWriter:
         self._pending: list[EncodedFrame] = []
         self._pending_bytes = 0
         self._pixels: dict[str, str] = {}
-        previous = self._read_unfinished(self.folder)
+        previous = unfinished_settings(self.target)
         if previous is not None and previous != dict(description) and not force:
-            changed = self.changed_settings(self.folder, description)
+            changed = changed_settings(self.folder, description)
             raise DataError(
                 f'{target} was started with different settings ({", ".join(changed)}). Use the original settings to '
                 'resume, or pass --force to start over.'
@@ -216,38 +223,13 @@ class StoreWriter:
         if previous != dict(description):
             for path in self.folder.iterdir():
                 remove_own(path)
-            self._describe({**description, _ANY_SCRIPT: True, _STAMPED: True})
+            self._describe({**description, ANY_SCRIPT: True, STAMPED: True})
         self._sink = _LmdbSink(self.folder) if target.suffix == '.lmdb' else _FolderSink(self.folder)
         self._read_journal()
         self._journal = (self.folder / _JOURNAL).open('a', encoding='utf-8')
 
     def _describe(self, content: Mapping[str, Any]) -> None:
         write_atomic(self.folder / DESCRIPTION, json.dumps(content, indent=2).encode())
-
-    @staticmethod
-    def _read_description(folder: Path) -> dict[str, Any] | None:
-        path = folder / DESCRIPTION
-        if not path.exists():
-            return None
-        return {key: value for key, value in read_json(path).items() if key not in _NOT_SETTINGS}
-
-    @classmethod
-    def changed_settings(cls, folder: Path, description: Mapping[str, Any]) -> dict[str, tuple[Any, Any]]:
-        """Return the recorded and the new value of each setting of a dataset that differs from ``description``."""
-        previous = cls._read_description(folder) or {}
-        values = {key: (previous.get(key), description.get(key)) for key in {**previous, **description}}
-        return {key: (old, new) for key, (old, new) in values.items() if old != new}
-
-    @classmethod
-    def _read_unfinished(cls, folder: Path) -> dict[str, Any] | None:
-        """Return the saved settings of an unfinished dataset, or None if nothing has been written to it yet."""
-        journal = folder / _JOURNAL
-        return cls._read_description(folder) if journal.is_file() and journal.stat().st_size else None
-
-    @classmethod
-    def goes_on(cls, target: Path, description: Mapping[str, Any]) -> bool:
-        """Return True if an unfinished dataset with the same source and settings exists and can be resumed."""
-        return cls._read_unfinished(partial_path(target)) == dict(description)
 
     def _read_journal(self) -> None:
         path = self.folder / _JOURNAL
@@ -257,13 +239,14 @@ class StoreWriter:
         whole = content.rfind(b'\n') + 1
         if whole < len(content):  # the process was killed in the middle of a line
             os.truncate(path, whole)
-        for line in content[:whole].splitlines():
-            entry = json.loads(line)
-            stamp, num_short = entry.pop('stamp'), entry.pop('num_short', 0)
-            warning, pixels = entry.pop('warning', ''), entry.pop('pixels', '')
-            if not entry:
-                self._end(stamp, num_short, warning)
+        entries = [json.loads(line) for line in content[:whole].splitlines()]
+        upgrade_journal(entries, self.description)
+        for entry in entries:
+            stamp = entry.pop('stamp')
+            if 'key' not in entry:
+                self._end(stamp, entry['num_short'], entry['warning'])
                 continue
+            pixels = entry.pop('pixels')
             record = Record(**{**entry, 'size': tuple(entry['size'])})
             if self._sink.has(record):
                 self.records[record.key], self._pixels[record.key] = (record, stamp), pixels
@@ -355,9 +338,9 @@ class StoreWriter:
         if self.target.suffix == '.lmdb':
             write_atomic(self.folder / 'meta_info_clips.txt', ''.join(_clip_lines(records)).encode())
             write_atomic(self.folder / 'meta_info.txt', ''.join(f'{record}\n' for record in records).encode())
-            description[_STAMPED] = {name: _digest(self.folder / name) for name in _META_FILES}  # users edit them
+            description[STAMPED] = {name: _digest(self.folder / name) for name in _META_FILES}  # users edit them
         if self.warnings:
-            description[_WARNINGS] = list(self.warnings.values())
+            description[WARNINGS] = list(self.warnings.values())
         self._describe(description)
         self._journal.close()
         self._sink.close()
@@ -393,6 +376,23 @@ class StoreWriter:
             )
 
 
+def _settings_of(root: Path) -> dict[str, Any]:
+    return {key: value for key, value in read_description(root).items() if key not in _NOT_SETTINGS}
+
+
+def changed_settings(root: Path, description: Mapping[str, Any]) -> dict[str, tuple[Any, Any]]:
+    """Return the recorded and the new value of each setting of a dataset that differs from ``description``."""
+    previous = _settings_of(root)
+    values = {key: (previous.get(key), description.get(key)) for key in {**previous, **description}}
+    return {key: (old, new) for key, (old, new) in values.items() if old != new}
+
+
+def unfinished_settings(target: Path) -> dict[str, Any] | None:
+    """Return the settings with which a dataset was begun, or None if nothing has been written to it yet."""
+    journal = partial_path(target) / _JOURNAL
+    return (_settings_of(journal.parent) or None) if journal.is_file() and journal.stat().st_size else None
+
+
 def check_replaceable(target: Path) -> None:
     """Raise DataError if a path exists and is anything other than an unmodified dataset written by this package."""
     if not os.path.lexists(target):
@@ -402,7 +402,7 @@ def check_replaceable(target: Path) -> None:
             f'{target} already exists and is not a dataset written by dlvr data prepare, so it will not be '
             'overwritten. Move or rename it, or choose a different output path.'
         )
-    if target.suffix != '.lmdb' and _STAMPED not in read_json(target / DESCRIPTION):
+    if target.suffix != '.lmdb' and not read_description(target)[STAMPED]:
         return  # its frames have no stamp, so the whole folder is kept under another name
     if foreign := next(foreign_files(target, _files_of_dataset(target)), None):
         raise DataError(
@@ -414,7 +414,7 @@ def check_replaceable(target: Path) -> None:
 def _files_of_dataset(root: Path) -> Proof:
     """Return a predicate that checks whether a file in a dataset was written by ``StoreWriter``."""
     names = (DESCRIPTION, _JOURNAL, *(('data.mdb', 'lock.mdb', *_META_FILES) if root.suffix == '.lmdb' else ()))
-    digests = read_description(root).get(_STAMPED)
+    digests = read_description(root).get(STAMPED)
 
     def is_own(path: Path) -> bool:
         if path.parent != root or path.name not in names or not is_plain_file(path):
@@ -428,15 +428,9 @@ def _digest(path: Path) -> str:
     return hashlib.sha256(path.read_bytes()).hexdigest()
 
 
-def has_ascii_names(root: Path) -> bool:
-    """Return True if a possibly incomplete dataset has only ASCII clip names, which its LQ copies must share."""
-    path = root / DESCRIPTION
-    return path.is_file() and _ANY_SCRIPT not in read_json(path)
-
-
 def read_warnings(root: Path) -> list[str]:
     """Return the warnings about incomplete source files that are stored in a dataset's metadata."""
-    return list(read_description(root).get(_WARNINGS, ()))
+    return list(read_description(root).get(WARNINGS, ()))
 
 
 def _clip_lines(records: Sequence[Record]) -> list[str]:

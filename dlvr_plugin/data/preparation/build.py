@@ -4,6 +4,7 @@ Interrupted builds can be resumed, and existing data is not overwritten by defau
 """
 
 import json
+import logging
 import os
 import shutil
 from collections.abc import Collection, Iterable
@@ -22,23 +23,26 @@ from dlvr_plugin.core.filesystem.outputs import check_not_input
 from dlvr_plugin.core.platforms import relative_path
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.workers import load_items
-from dlvr_plugin.data.clips.clip_folders import list_folders
+from dlvr_plugin.data.clips.clip_folders import list_folders, list_frames, list_some, log_once
 from dlvr_plugin.data.clips.clip_store import ClipStore, format_meta_line
 from dlvr_plugin.data.clips.dataset_origin import (
+    ANY_SCRIPT,
     GROUND_TRUTH,
     SOURCE_FILES,
     compare_ground_truth,
     describe_ground_truth,
     ground_truth_of,
+    read_description,
 )
 from dlvr_plugin.data.clips.images import write_image
 from dlvr_plugin.data.clips.own_outputs import skip_restored
-from dlvr_plugin.data.clips.store_writer import StoreWriter, check_replaceable, has_ascii_names, read_warnings
+from dlvr_plugin.data.clips.store_writer import StoreWriter, check_replaceable, read_warnings, unfinished_settings
 from dlvr_plugin.data.degradations import Degradation
 from dlvr_plugin.data.preparation.demo_clips import DEMO_CLIPS, load_photograph, render_clip
-from dlvr_plugin.data.preparation.frame_sources import ClipFrames, VideoFrames, find_source
+from dlvr_plugin.data.preparation.frame_sources import ClipFrames
 from dlvr_plugin.data.preparation.items import Processing, SourceEnd
 from dlvr_plugin.data.preparation.source_files import SourceFiles, compare_source
+from dlvr_plugin.data.preparation.video_source import VideoFrames
 from dlvr_plugin.stored.datasets import upgrade_unfinished
 
 
@@ -67,12 +71,13 @@ def prepare_store(
             folder.
         num_workers: Number of worker processes. With 0, all work is done in the main process.
         force: Overwrite an existing dataset, and discard an incomplete build that used different arguments.
-        allow_cut_videos: Accept truncated videos and record a warning in the dataset. See ``find_source``.
+        allow_cut_videos: Accept truncated videos and record a warning in the dataset.
         lossy: Reduce 16-bit images to 8 bits and treat transparent pixels as opaque instead of raising an error.
         named_like: The ground truth of the new dataset, if ``root`` contains its low-quality frames. The new dataset
             records it, and uses the same clip naming scheme.
         without: Files and folders under ``root`` to ignore. By default, these are the outputs of ``dlvr restore``.
-        **selection: Clip selection options. See ``find_source``.
+        **selection: ``subfolder`` is the folder in each clip that contains its frames. ``clips`` and ``exclude_clips``
+            are names of clips, videos or scenes (``VIDEO_000``). See ``VideoFrames`` for the options of videos.
 
     Raises:
         FileExistsError: The target already exists.
@@ -87,22 +92,20 @@ def prepare_store(
     gt = named_like or (root if processing.degradation else None)
     origin = {GROUND_TRUTH: describe_ground_truth(gt, target)} if gt else {}
     upgrade_unfinished(target, partial_path(target))
-    if StoreWriter.goes_on(target, description):
+    if unfinished_settings(target) == description:
         named_like = partial_path(target)
     if without is None:
         without = skip_restored(root, selection.get('clips', ()), selection.get('exclude_clips', ()))
     files = SourceFiles(root, selection, without)
-    source = find_source(
-        root,
-        processing,
-        allow_cut_videos=allow_cut_videos,
-        lossy=lossy,
-        in_ascii=named_like is not None and has_ascii_names(named_like),
-        without=without,
-        **selection,
-    )
+    in_ascii = named_like is not None and not read_description(named_like).get(ANY_SCRIPT, True)
+    source: ClipFrames | VideoFrames
+    if files.store:
+        _check_frame_source(files.store, list(files.stamps), selection, without)
+        source = ClipFrames(files.store, list(files.stamps), processing, lossy=lossy, in_ascii=in_ascii)
+    else:
+        options = {key: value for key, value in selection.items() if key not in ('subfolder', 'clips', 'exclude_clips')}
+        source = VideoFrames(files.videos, processing, allow_cut=allow_cut_videos, in_ascii=in_ascii, **options)
     with closing(StoreWriter(target, description, force=force)) as writer:
-        source.skip(set(), set(writer.ended))  # whether a frame is current can depend on this
         writer.keep(source.is_current)
         writer.warnings.update({warning: warning for warning in read_warnings(root)})  # inherited from the source
         source.skip(set(writer.records), set(writer.ended))
@@ -118,6 +121,22 @@ def prepare_store(
         get_root_logger().warning(f'{target} does not include all source frames.{skipped}')
     for warning in writer.warnings.values():
         get_root_logger().warning(f'{warning}. This warning is recorded in {target}.')
+
+
+def _check_frame_source(
+    store: ClipStore, clips: list[str], selection: dict[str, Any], without: Collection[Path]
+) -> None:
+    """Reject the subsampling of videos, and log which parts of a folder are used."""
+    root = store.root
+    if selection.get('seconds_per_minute') is not None:
+        raise InvalidValueError(
+            f'--seconds-per-minute applies only to videos, but {root} contains frames without a frame rate. Remove '
+            'the option.'
+        )
+    if not store.is_lmdb and '/' in store.clips[clips[0]].frames[0]:
+        log_once(f'Including the subfolders of {root}: {list_some(clips, 20)}.', logging.INFO)
+        if loose := list_frames(root, set(without)):
+            log_once(f'Skipping the images next to the clip folders of {root}: {list_some(loose, 20)}.')
 
 
 def check_current(target: Path, source: Path | None = None) -> None:
@@ -153,11 +172,11 @@ def _describe_skipped(writer: StoreWriter, min_frames: int) -> str:
     skipped = {stamp.rsplit(' ', 1)[0]: number for stamp, number in writer.ended.items() if number}
     if not skipped:
         return ''
-    listed = ', '.join(f'{number} from {video}' for video, number in list(skipped.items())[:5])
+    listed = list_some([f'{number} from {video}' for video, number in skipped.items()])
     return (
-        f' Skipped {sum(skipped.values())} frames in scenes shorter than {min_frames} frames: {listed}'
-        f'{", ..." if len(skipped) > 5 else ""}. Use --min-frames 1 --force to keep them. If flashes or jolts were '
-        'mistaken for scene cuts, use --scene-threshold 0 --force instead.'
+        f' Skipped {sum(skipped.values())} frames in scenes shorter than {min_frames} frames: {listed}. Use '
+        '--min-frames 1 --force to keep them. If flashes or jolts were mistaken for scene cuts, use --scene-threshold '
+        '0 --force instead.'
     )
 
 
@@ -169,11 +188,7 @@ def describe_store(root: Path, target: Path, processing: Processing, **selection
     """
     chosen = {key: list(value) if isinstance(value, list | tuple) else value for key, value in selection.items()}
     source = relative_path(root, target.resolve().parent)
-    made: dict[str, Any] = json.loads(json.dumps(asdict(processing)))
-    options = ((made.get('degradation') or {}).get('degradation') or {}).get('options') or {}
-    if options.get('shake', False) is None:  # omitted if unused, as in the stored descriptions
-        del options['shake']
-    return {'source': source, **made, **chosen}
+    return {'source': source, **json.loads(json.dumps(asdict(processing))), **chosen}
 
 
 def _check_space(target: Path, source: ClipFrames | VideoFrames, num_done: int) -> None:

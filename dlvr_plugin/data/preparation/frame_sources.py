@@ -1,20 +1,14 @@
-"""Frame sources for dataset preparation: clip folders, LMDBs and video files."""
+"""Reads the frames of clip folders and LMDBs for dataset preparation."""
 
-import logging
-import re
-from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from dataclasses import replace
-from pathlib import Path
-from typing import Any
 
 import numpy as np
 from torch.utils.data import Dataset
 
 from dlvr_plugin.core.choices import Codec
-from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.data.clips.clip_folders import list_frames, log_once
+from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data.clips.clip_store import Clip, ClipStore, check_gaps
-from dlvr_plugin.data.clips.folder_contents import find_videos, list_below
 from dlvr_plugin.data.clips.images import read_size
 from dlvr_plugin.data.clips.store_writer import encode_frame, short_digest
 from dlvr_plugin.data.degradations import Degradation
@@ -24,17 +18,14 @@ from dlvr_plugin.data.preparation.items import (
     Processing,
     estimate_bytes,
     file_stamp,
-    safe_name,
     unique_names,
 )
-from dlvr_plugin.data.preparation.video_source import SceneChoice, VideoFrames
-from dlvr_plugin.data.video.reading import VideoReading
 
 
 class ClipFrames(Dataset[list[Item]]):
     """Loads and processes frames from image folders or an LMDB during dataset preparation.
 
-    ``lossy`` and ``in_ascii`` are as in ``find_source``.
+    ``lossy`` and ``in_ascii`` are as in ``prepare_store`` and ``safe_name``.
 
     Attributes:
         num_bytes: Estimated output size in bytes.
@@ -137,114 +128,3 @@ class ClipFrames(Dataset[list[Item]]):
             for key, image in zip(run, images, strict=True)
             if key not in self._done
         ]
-
-
-def find_source(
-    root: Path,
-    processing: Processing,
-    *,
-    subfolder: str = '',
-    clips: Sequence[str] = (),
-    exclude_clips: Sequence[str] = (),
-    scene_threshold: float = 27.0,
-    min_frames: int = 1,
-    allow_cut_videos: bool = False,
-    lossy: bool = False,
-    in_ascii: bool = False,
-    seconds_per_minute: float | None = None,
-    without: Collection[Path] = (),
-    **reading: Any,
-) -> ClipFrames | VideoFrames:
-    """Return a frame reader for an LMDB, a folder of clips, a folder of videos or a single video file.
-
-    Args:
-        root: Source path.
-        processing: Processing to apply to the frames.
-        subfolder: Subfolder of each clip that contains its frames.
-        clips: Names of the clips, videos or video scenes (``VIDEO_000``) to use. All are used by default.
-        exclude_clips: Names of the clips, videos or video scenes to exclude.
-        scene_threshold: Scene cut threshold for videos. See ``split_scenes``.
-        min_frames: Minimum scene length for videos. See ``split_scenes``.
-        allow_cut_videos: Accept truncated videos, which have fewer frames than their header specifies.
-        lossy: Allow lossy conversion of images to 8-bit RGB.
-        in_ascii: Restrict clip names to ASCII, to match an existing dataset.
-        seconds_per_minute: For videos, the length of the clip to extract from each minute. None uses all frames.
-        without: Files and folders under ``root`` to ignore.
-        **reading: For videos, the fields of ``VideoReading``.
-
-    Raises:
-        DataError: The path is not a supported source, or a selected clip does not exist.
-        InvalidValueError: A video-only option is used with a source that is not a video.
-    """
-    if videos := find_videos(root, without):
-        are_split = scene_threshold > 0 or seconds_per_minute is not None
-        return VideoFrames(
-            choose_scenes(videos, clips, exclude_clips, root, are_split=are_split),
-            processing,
-            scene_threshold=scene_threshold,
-            min_frames=min_frames,
-            allow_cut=allow_cut_videos,
-            in_ascii=in_ascii,
-            seconds_per_minute=seconds_per_minute,
-            reading=VideoReading(**reading),
-            names={video: name for name, video in videos.items()},
-        )
-    if seconds_per_minute is not None:
-        raise InvalidValueError(
-            f'--seconds-per-minute applies only to videos, but {root} contains frames without a frame rate. Remove '
-            'the option.'
-        )
-    store = ClipStore(root, subfolder=subfolder, without=without)
-    chosen = choose_clips(list(store.clips), clips, exclude_clips, root)
-    if not store.is_lmdb and '/' in store.clips[chosen[0]].frames[0]:
-        subfolders = [root / name for name in chosen]
-        log_once(f'Including the subfolders of {root}: {list_below(root, subfolders)}.', logging.INFO)
-        if loose := [root / name for name in list_frames(root, set(without))]:
-            log_once(f'Skipping the images next to the clip folders of {root}: {list_below(root, loose)}.')
-    return ClipFrames(store, chosen, processing, lossy=lossy, in_ascii=in_ascii)
-
-
-def choose_clips(names: Sequence[str], clips: Sequence[str], exclude_clips: Sequence[str], root: Path) -> list[str]:
-    """Return the selected clip names. Raise DataError if a name is unknown or no clip remains."""
-    if unknown := [name for name in (*clips, *exclude_clips) if name not in names]:
-        raise DataError(
-            f'{root} has no clip named {unknown[0]}. Available clips: {", ".join(names[:20])}'
-            f'{" ..." * (len(names) > 20)}'
-        )
-    chosen = [name for name in names if (not clips or name in clips) and name not in exclude_clips]
-    if not chosen:
-        raise DataError(f'No clips in {root} remain after filtering.')
-    return chosen
-
-
-def choose_scenes(
-    videos: Mapping[str, Path], clips: Sequence[str], exclude_clips: Sequence[str], root: Path, *, are_split: bool
-) -> dict[Path, SceneChoice]:
-    """Resolve the requested video and scene names into a mapping from video paths to selected scenes."""
-    by_name = {safe_name(name): video for name, video in videos.items()} | dict(videos)
-
-    def find(name: str) -> tuple[Path, int | None]:
-        if name in by_name:
-            return by_name[name], None
-        match = re.fullmatch(r'(.+)_(\d{3,})', name) if are_split else None
-        if match and match[1] in by_name:
-            return by_name[match[1]], int(match[2])
-        known = list(videos)
-        hint = f' Scenes of {known[0]} are named {known[0]}_000, {known[0]}_001 and so on.' if are_split else ''
-        raise DataError(
-            f'{root} has no video or scene named {name}. Available videos: {", ".join(known[:20])}'
-            f'{" ..." * (len(known) > 20)}.{hint}'
-        )
-
-    chosen, excluded = [find(name) for name in clips], [find(name) for name in exclude_clips]
-    taken = {}
-    for video in videos.values():
-        scenes = {scene for each, scene in chosen if each == video}
-        if (video, None) in excluded or (clips and not scenes):
-            continue
-        numbers = frozenset() if None in scenes else frozenset(scene for scene in scenes if scene is not None)
-        without = frozenset(scene for each, scene in excluded if each == video and scene is not None)
-        taken[video] = SceneChoice(numbers, without)
-    if not taken:
-        raise DataError(f'No videos in {root} remain after filtering.')
-    return taken

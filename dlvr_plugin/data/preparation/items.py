@@ -10,11 +10,10 @@ from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.choices import Codec
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.data.clips.clip_folders import list_some
 from dlvr_plugin.data.clips.store_writer import EncodedFrame, encode_frame
 from dlvr_plugin.data.degradations import Degradation, degrade_images
 from dlvr_plugin.data.realistic.stored_copies import StoredCopy
-
-_SHOWN = 3  # maximum number of names listed in a message
 
 SAMPLED_FRAMES = 5  # number of frames used to estimate the PNG compression ratio
 
@@ -47,10 +46,8 @@ def unique_names(names: Sequence[str], *, in_ascii: bool = False) -> dict[str, s
         if safe in taken:
             raise DataError(f'{taken[safe]} and {name} would both be named {safe} in the dataset. Rename one of them.')
         result[name], taken[safe] = safe, name
-    renamed = [f'{name} to {safe}' for name, safe in result.items() if safe != name]
-    if renamed:
-        more = f', and {len(renamed) - _SHOWN} more' if len(renamed) > _SHOWN else ''
-        get_root_logger().info(f'Renaming clips in the dataset: {", ".join(renamed[:_SHOWN])}{more}.')
+    if renamed := [f'{name} to {safe}' for name, safe in result.items() if safe != name]:
+        get_root_logger().info(f'Renaming clips in the dataset: {list_some(renamed, 3)}.')
     return result
 
 

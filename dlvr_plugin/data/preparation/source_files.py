@@ -1,4 +1,4 @@
-"""Detects whether the source of a prepared dataset has changed.
+"""Selects the clips of a source, and detects whether they have changed since a dataset was prepared.
 
 As in Git's index, each source clip has a cheap stamp of its file names, sizes and times, and a digest of its content.
 Files are read only if the stamp differs, so a source that was copied or touched does not count as changed.
@@ -6,48 +6,97 @@ Files are read only if the stamp differs, so a source that was copied or touched
 
 import hashlib
 import os
+import re
 from collections.abc import Collection, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.core.progress_bar import progress_bar
+from dlvr_plugin.data.clip_lists import choose_clips
+from dlvr_plugin.data.clips.clip_folders import list_some
+from dlvr_plugin.data.clips.clip_reader import find_clips
 from dlvr_plugin.data.clips.clip_store import ClipStore
 from dlvr_plugin.data.clips.dataset_origin import PIXELS, REBUILD, SOURCE_FILES, Doubt, locate, read_description
-from dlvr_plugin.data.clips.folder_contents import find_videos
-from dlvr_plugin.data.clips.lmdb_records import RawRecord
 from dlvr_plugin.data.clips.own_outputs import skip_restored
 from dlvr_plugin.data.clips.store_writer import short_digest, stamp_files
-from dlvr_plugin.data.preparation.frame_sources import choose_clips, choose_scenes
+from dlvr_plugin.data.preparation.items import safe_name
 
-_MOST_LISTED = 3
+
+@dataclass(frozen=True)
+class SceneChoice:
+    """A video, and the scenes to extract from it."""
+
+    path: Path
+    chosen: frozenset[int]  # indices of the scenes to use; empty selects all
+    excluded: frozenset[int]  # indices of the scenes to skip
+
+    def takes(self, scene: int) -> bool:
+        """Return True if the scene is selected."""
+        return (not self.chosen or scene in self.chosen) and scene not in self.excluded
+
+
+def _choose_scenes(videos: Mapping[str, Path], selection: Mapping[str, Any], root: Path) -> dict[str, SceneChoice]:
+    """Return the videos and scenes that ``clips`` and ``exclude_clips`` select, by the name of the video."""
+    by_name = {safe_name(name): path for name, path in videos.items()} | dict(videos)
+    are_split = selection.get('scene_threshold', 1) > 0 or selection.get('seconds_per_minute') is not None
+
+    def find(name: str) -> tuple[Path, int | None]:
+        if name in by_name:
+            return by_name[name], None
+        match = re.fullmatch(r'(.+)_(\d{3,})', name) if are_split else None
+        if match and match[1] in by_name:
+            return by_name[match[1]], int(match[2])
+        first = next(iter(videos))
+        hint = f' Scenes of {first} are named {first}_000, {first}_001 and so on.' if are_split else ''
+        raise DataError(f'{root} has no video or scene named {name}. Available videos: {list_some(videos, 20)}.{hint}')
+
+    chosen, excluded = ([find(name) for name in selection.get(key, ())] for key in ('clips', 'exclude_clips'))
+    taken = {}
+    for name, video in videos.items():
+        scenes = {scene for each, scene in chosen if each == video}
+        if (video, None) in excluded or (chosen and not scenes):
+            continue
+        numbers = frozenset() if None in scenes else frozenset(scene for scene in scenes if scene is not None)
+        without = frozenset(scene for each, scene in excluded if each == video and scene is not None)
+        taken[name] = SceneChoice(video, numbers, without)
+    if not taken:
+        raise DataError(f'No videos in {root} remain after filtering.')
+    return taken
 
 
 class SourceFiles:
     """The files or LMDB records of each selected clip or video of a source, and their current stamps.
 
-    ``root``, ``without`` and the keywords in ``selection`` are the arguments of ``find_source``.
+    ``root``, ``without`` and the keywords in ``selection`` are the arguments of ``prepare_store``.
+
+    Attributes:
+        store: The frames of the source, or None for videos.
+        videos: The selected videos and scenes by clip name.
+        stamps: The stamp of each selected clip or video by name.
 
     Raises:
         DataError: The source is invalid, or a selected clip does not exist.
     """
 
     def __init__(self, root: Path, selection: Mapping[str, Any], without: Collection[Path] = ()) -> None:
-        chosen = selection.get('clips', ()), selection.get('exclude_clips', ()), root
-        self._lmdb: ClipStore | None = None
-        self._files: dict[str, tuple[str, ...]]
         self._folder = root if root.is_dir() else root.parent
-        if videos := find_videos(root, without):
-            taken = choose_scenes(videos, *chosen, are_split=True)
+        found = find_clips(root, subfolder=selection.get('subfolder', ''), without=without)
+        self.store = found if isinstance(found, ClipStore) else None
+        self.videos = _choose_scenes(found, selection, root) if isinstance(found, dict) else {}
+        self._files: dict[str, tuple[str, ...]]
+        if self.store:
             self._files = {
-                name: (path.relative_to(self._folder).as_posix(),) for name, path in videos.items() if path in taken
+                name: self.store.clips[name].frames for name in choose_clips(self.store.clips, selection, root)
             }
         else:
-            store = ClipStore(root, subfolder=selection.get('subfolder', ''), without=without)
-            self._files = {name: store.clips[name].frames for name in choose_clips(list(store.clips), *chosen)}
-            self._lmdb = store if store.is_lmdb else None
+            self._files = {
+                name: (each.path.relative_to(self._folder).as_posix(),) for name, each in self.videos.items()
+            }
+        self._lmdb = self.store if self.store and self.store.is_lmdb else None
         self.stamps = {name: self._stamp(name) for name in self._files}
 
     def _stamp(self, name: str) -> str:
@@ -74,8 +123,7 @@ class SourceFiles:
         for name in names:
             clip = self._lmdb.clips[name]
             records = (self._lmdb.read_bytes(clip, index) for index in range(len(clip.frames)))
-            contents = (each.content if isinstance(each, RawRecord) else each for each in records)
-            yield [pixels[name]] if name in pixels else [hashlib.sha256(each).hexdigest() for each in contents]
+            yield [pixels[name]] if name in pixels else [hashlib.sha256(each).hexdigest() for each in records]
 
     def record(self) -> dict[str, str]:
         """Return the ``SOURCE_FILES`` entry of a dataset that was built after this object was created."""
@@ -105,8 +153,8 @@ def compare_source(root: Path, source: Path | None = None) -> Doubt | None:
     if 'source' not in description:
         return None
     source = source or locate(root, description['source'])
-    if SOURCE_FILES not in description:
-        return Doubt('unverified', f'cannot be verified against {source}, because an earlier release prepared it.')
+    if not description[SOURCE_FILES]:
+        return Doubt('unverified', f'cannot be verified against {source}, because it records no checksums.')
     if not source.exists():
         return Doubt('unverified', f'cannot be verified, because its source {source} no longer exists.')
     try:
@@ -116,9 +164,6 @@ def compare_source(root: Path, source: Path | None = None) -> Doubt | None:
         return Doubt('stale', f'is out of date, because its source has changed: {error} {REBUILD}')
     if not changes:
         return None
-    listed = '; '.join(
-        f'{kind}: {", ".join(names[:_MOST_LISTED])}{", ..." * (len(names) > _MOST_LISTED)}'
-        for kind, names in changes.items()
-    )
+    listed = '; '.join(f'{kind}: {list_some(names, 3)}' for kind, names in changes.items())
     what = f'is out of date: its source {source} has changed ({listed}). {REBUILD}'
     return Doubt('stale', what, changes.get('changed', ()))

@@ -1,9 +1,8 @@
 """Reads frames from video files for dataset preparation."""
 
 from collections.abc import Container, Iterable, Iterator, Mapping
-from dataclasses import dataclass, replace
-from pathlib import Path
-from typing import NamedTuple
+from dataclasses import replace
+from typing import Any, NamedTuple
 
 import numpy as np
 from torch.utils.data import IterableDataset, get_worker_info
@@ -20,25 +19,12 @@ from dlvr_plugin.data.preparation.items import (
     file_stamp,
     unique_names,
 )
+from dlvr_plugin.data.preparation.source_files import SceneChoice
 from dlvr_plugin.data.realistic.stored_copies import StoredCopy
 from dlvr_plugin.data.video.reader import split_scenes
 from dlvr_plugin.data.video.reading import VideoReading
 from dlvr_plugin.data.video.source import VideoSource, open_source
-
-# Names the way in which cuts are found. A video that was begun in another way has other keys, and starts over.
-_ALIGNED = '+aligned'
-
-
-@dataclass(frozen=True)
-class SceneChoice:
-    """Specifies which scenes to extract from a video."""
-
-    chosen: frozenset[int] = frozenset()  # indices of the scenes to use; empty selects all
-    excluded: frozenset[int] = frozenset()  # indices of the scenes to skip
-
-    def takes(self, scene: int) -> bool:
-        """Return True if the scene is selected."""
-        return (not self.chosen or scene in self.chosen) and scene not in self.excluded
+from dlvr_plugin.stored.datasets import CUT_DETECTION
 
 
 class _Part(NamedTuple):
@@ -63,8 +49,17 @@ class _Part(NamedTuple):
 class VideoFrames(IterableDataset[list[Item]]):
     """Reads video files for dataset preparation and splits them into one clip per scene.
 
-    See ``find_source`` for the arguments. ``names`` contains the name of each video, which defaults to its stem. Each
-    video file is processed by a single worker.
+    Each video file is processed by a single worker.
+
+    Args:
+        videos: The selected videos and scenes by clip name.
+        processing: Processing to apply to the frames.
+        scene_threshold: Scene cut threshold. See ``split_scenes``.
+        min_frames: Minimum scene length. See ``split_scenes``.
+        allow_cut: Accept truncated videos, which have fewer frames than their header specifies.
+        in_ascii: Restrict clip names to ASCII, to match an existing dataset.
+        seconds_per_minute: The length of the clip to extract from each minute. None uses all frames.
+        **reading: The fields of ``VideoReading``.
 
     Attributes:
         num_frames: Number of frames to extract, according to the file headers.
@@ -77,7 +72,7 @@ class VideoFrames(IterableDataset[list[Item]]):
 
     def __init__(
         self,
-        videos: Mapping[Path, SceneChoice],
+        videos: Mapping[str, SceneChoice],
         processing: Processing,
         *,
         scene_threshold: float = 27.0,
@@ -85,8 +80,7 @@ class VideoFrames(IterableDataset[list[Item]]):
         allow_cut: bool = False,
         in_ascii: bool = False,
         seconds_per_minute: float | None = None,
-        reading: VideoReading | None = None,
-        names: Mapping[Path, str] | None = None,
+        **reading: Any,
     ) -> None:
         self.processing, self.scene_threshold, self.min_frames = processing, scene_threshold, min_frames
         self.allow_cut = allow_cut
@@ -95,15 +89,13 @@ class VideoFrames(IterableDataset[list[Item]]):
                 'Realistic degradations require whole clips and cannot be applied directly to video files. '
                 'Convert the videos to a dataset first, then degrade that dataset.'
             )
-        named = {video: names[video] if names else video.stem for video in videos}
-        safe = unique_names(list(named.values()), in_ascii=in_ascii)
+        self._choices, self._safe_names = videos, unique_names(list(videos), in_ascii=in_ascii)
         self._videos = {
-            f'{name}{video.suffix} {file_stamp(video)}{_ALIGNED}': (video, safe[name]) for video, name in named.items()
+            f'{name}{each.path.suffix} {file_stamp(each.path)}{CUT_DETECTION}': name for name, each in videos.items()
         }
-        self._sources = {video: open_source(video, reading or VideoReading()) for video in videos}
-        self._choices, self._names = dict(videos), named
+        self._sources = {name: open_source(each.path, VideoReading(**reading)) for name, each in videos.items()}
         self.may_be_fewer = any(choice.chosen or choice.excluded for choice in videos.values())
-        self._parts: dict[Path, _Part] = {}
+        self._parts: dict[str, _Part] = {}
         self._lengths: list[tuple[int, tuple[int, int]]] = []
         for video, source in self._sources.items():
             assert source.info is not None
@@ -124,8 +116,7 @@ class VideoFrames(IterableDataset[list[Item]]):
 
     def is_current(self, key: str, stamp: str) -> bool:
         """Return True if a frame's source video has not changed since the frame was written to the dataset."""
-        is_earlier = f'{stamp}{_ALIGNED}' in self._videos
-        return stamp in self._videos or (is_earlier and (stamp in self._ended or not self.scene_threshold))
+        return stamp in self._videos
 
     def skip(self, keys: Container[str], ended: Container[str]) -> None:
         """Skip finished videos, and avoid re-encoding frames that are already in the dataset."""
@@ -139,14 +130,12 @@ class VideoFrames(IterableDataset[list[Item]]):
         worker = get_worker_info()
         first, step = (worker.id, worker.num_workers) if worker else (0, 1)
         todo = [stamp for stamp in self._videos if stamp not in self._ended]
-        todo = [stamp for stamp in todo if stamp.removesuffix(_ALIGNED) not in self._ended]
         for stamp in todo[first::step]:
             yield from self._read(stamp)
 
     def _read(self, stamp: str) -> Iterator[list[Item]]:
-        video, name = self._videos[stamp]
-        choice = self._choices[video]
-        part = self._parts.get(video)
+        video = self._videos[stamp]
+        name, choice, part = self._safe_names[video], self._choices[video], self._parts.get(video)
         num_frames = num_split = num_scenes = 0
         cuts: list[str] = []
 
@@ -172,10 +161,9 @@ class VideoFrames(IterableDataset[list[Item]]):
                 image = self.processing.make([frame].__getitem__, range(1), clip=name, num_frames=1)[0]
                 yield [encode_frame(image, codec=self.processing.codec, key=key, stamp=stamp)]
         if missing := sorted(scene for scene in choice.chosen | choice.excluded if scene >= num_scenes):
-            shown = self._names[video]  # as the user selects scenes, before the name is made safe
-            available = f'{shown}_000 to {shown}_{num_scenes - 1:03d}' if num_scenes else 'none'
+            available = f'{video}_000 to {video}_{num_scenes - 1:03d}' if num_scenes else 'none'
             raise DataError(
-                f'{video} has no scene {shown}_{missing[0]:03d}. Available scenes with at least '
+                f'{choice.path} has no scene {video}_{missing[0]:03d}. Available scenes with at least '
                 f'{self.min_frames} frames: {available}.'
             )
         yield [SourceEnd(stamp, num_frames - num_split, ' '.join(cuts))]

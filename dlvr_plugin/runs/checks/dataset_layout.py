@@ -19,8 +19,9 @@ from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.regular_files import check_regular, read_list
 from dlvr_plugin.core.run_resources import RUN_RESOURCES
+from dlvr_plugin.data.clip_lists import pads_beyond
+from dlvr_plugin.data.clips.clip_folders import list_some
 from dlvr_plugin.data.clips.clip_store import ClipStore, check_pair, read_meta_info, release_lmdbs
-from dlvr_plugin.ops.frame_windows import Padding, window_indices
 
 _REDS_LENGTH = 100
 _REDS_PARTITIONS = {'REDS4': {'000', '011', '015', '020'}, 'official': set(map(str, range(240, 270)))}
@@ -195,7 +196,7 @@ def _check_test_clips(options: Mapping[str, Any]) -> None:
     for clip in clips:
         _check_clip_pair(gt_store, lq_store, clip)
         length = len(gt_store.clips[clip].frames)
-        if padding and num_frame % 2 and _pads_beyond(length, num_frame, padding):
+        if padding and num_frame % 2 and pads_beyond(length, num_frame, padding):
             raise InvalidValueError(
                 f'num_frame is too large: clip {clip} has only {length} frames, which is too short for a window of '
                 f'{num_frame} frames with the padding mode {padding}. Reduce num_frame or set padding: replicate.'
@@ -233,17 +234,9 @@ def _check_pair_names(options: Mapping[str, Any]) -> None:
     unpaired += [lq_root / name for name in lq_names - partners.keys()]
     if unpaired:
         raise DataError(
-            f'Found {len(unpaired)} unpaired file(s) in the LQ and GT folders: '
-            f'{", ".join(map(str, sorted(unpaired)[:10]))}{", ..." * (len(unpaired) > 10)}. '
+            f'Found {len(unpaired)} unpaired file(s) in the LQ and GT folders: {list_some(sorted(unpaired), 10)}. '
             'Remove them, or set filename_tmpl if the LQ names have a suffix.'
         )
-
-
-def _pads_beyond(length: int, num_frame: int, padding: Padding) -> bool:
-    """Return True if temporal padding would produce out-of-range frame indices because the clip is too short."""
-    ends = {*range(min(length, num_frame)), *range(max(length - num_frame, 0), length)}
-    reached = {index for end in ends for index in window_indices(end, length, num_frame, padding)}
-    return bool(reached) and (min(reached) < 0 or max(reached) >= length)
 
 
 _CHECKS: dict[str, Callable[[Mapping[str, Any]], None]] = {

@@ -6,10 +6,8 @@ from itertools import takewhile
 
 from dlvr_plugin.core.choices import Match
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.data.clips.clip_folders import common_suffix
+from dlvr_plugin.data.clips.clip_folders import common_suffix, list_some
 from dlvr_plugin.data.clips.clip_reader import ClipReader
-
-_SHOWN = 5  # maximum number of names listed in an error message
 
 
 @dataclass(frozen=True)
@@ -65,7 +63,7 @@ def match_clips(
     known, root = reference.clips.names, reference.clips.root
     wanted = list(clips) if clips else known
     if unknown := _not_in(wanted, known):
-        raise DataError(f'Clip {unknown[0]} is missing from {root}. Available clips: {_list_some(known)}.')
+        raise DataError(f'Clip {unknown[0]} is missing from {root}. Available clips: {list_some(known)}.')
     for method, result in results.items():
         result.name_like(known)
         missing, extra = _not_in(wanted, result.names), _not_in(result.names, known)
@@ -77,7 +75,7 @@ def match_clips(
                 fix = f'Name the clips like those in {root}.'
             raise DataError(
                 f'{method}: clip {missing[0]} is missing from {result.root}. Available clips: '
-                f'{_list_some(result.names)}. {fix}'
+                f'{list_some(result.names)}. {fix}'
             )
         if extra and not clips:
             raise DataError(
@@ -112,7 +110,7 @@ def _match_frames(method: str, reference: Reference, result: ClipReader, clip: s
                     f'{expected_names[0]}, and so on), pass --match order.'
                 )
             raise DataError(
-                f'{place} {problem} {_list_some(unmatched)}. The clip was compared with the {noun} in '
+                f'{place} {problem} {list_some(unmatched)}. The clip was compared with the {noun} in '
                 f'{reference.clips.root}.{hint}'
             )
     if plain != expected_names:
@@ -122,10 +120,6 @@ def _match_frames(method: str, reference: Reference, result: ClipReader, clip: s
 def _not_in(names: Sequence[str], others: Sequence[str]) -> list[str]:
     present = set(others)
     return [name for name in names if name not in present]
-
-
-def _list_some(names: Sequence[str]) -> str:
-    return ', '.join(names[:_SHOWN]) + (f' and {len(names) - _SHOWN} more' if len(names) > _SHOWN else '')
 
 
 def pair_names(known: Sequence[str], names: Sequence[str]) -> list[str]:

@@ -78,19 +78,17 @@ class ComparedClips(ClipReader):
     @property
     def has_single_images(self) -> bool:
         """True if every clip is one image."""
-        return self._store is not None and self._store.has_single_images
+        return self.store is not None and self.store.has_single_images
 
     @property
     def is_flat(self) -> bool:
         """True if the images are directly in the root folder, and each is a clip."""
-        return (
-            self.has_single_images and not (self._store and self._store.is_lmdb) and '/' not in self._joined.frames[0]
-        )
+        return self.has_single_images and not (self.store and self.store.is_lmdb) and '/' not in self._joined.frames[0]
 
     @property
     def _joined(self) -> Clip:
-        assert self._store is not None
-        return Clip(self.root.resolve().name, tuple(clip.frames[0] for clip in self._store.clips.values()))
+        assert self.store is not None
+        return Clip(self.root.resolve().name, tuple(clip.frames[0] for clip in self.store.clips.values()))
 
     def has_one_size(self) -> bool:
         """Return True if all images of a flat folder have the same size."""
@@ -100,32 +98,32 @@ class ComparedClips(ClipReader):
 
     def looks_like_video(self) -> bool:
         """Return True if the images of a flat folder are numbered, and the first ones resemble each other."""
-        assert self._store is not None
+        assert self.store is not None
         is_sequence = (
             len(self.names) >= _SHORTEST_CLIP and len({re.sub('[0-9]+', '0', name) for name in self.names}) == 1
         )
-        return is_sequence and describe_unrelated(self._store, self._joined) is None
+        return is_sequence and describe_unrelated(self.store, self._joined) is None
 
     def join_images(self) -> None:
         """Read the images of a flat folder as the frames of one clip, which has the name of the folder."""
-        assert self._store is not None
+        assert self.store is not None
         clip = self._joined
-        self._store.clips = {clip.name: clip}
+        self.store.clips = {clip.name: clip}
 
     def probe_videos(self) -> list['VideoInfo']:
         """Return the stream properties of all videos."""
         from dlvr_plugin.data.video.probe import probe_video
 
-        return [probe_video(path) for path in self._videos.values()]
+        return [probe_video(path) for path in self.videos.values()]
 
     def hdr_transfer(self, clip: str) -> str | None:
         """Return the transfer function of a clip that is read as HDR, or None for SDR video and for frames."""
-        info = self._source(clip).info if clip in self._videos else None
+        info = self._source(clip).info if clip in self.videos else None
         return info.transfer if info and info.is_hdr else None
 
     def is_tone_mapped_in(self, other: 'ComparedClips', clip: str) -> bool:
         """Return True if untagged frames resemble the tone-mapped version of an HDR clip more than its code values."""
-        mapped = ClipReader(self._videos[clip], reading=replace(self.reading or VideoReading(), tonemap=True))
+        mapped = ClipReader(self.videos[clip], reading=replace(self.reading or VideoReading(), tonemap=True))
         index = min(self.num_frames(clip), other.num_frames(clip), 2 * _AFTER_FADE) // 2
         found, *versions = (
             cv2.resize(next(each.read_frames(name, index)), (16, 16), interpolation=cv2.INTER_AREA)
@@ -160,10 +158,10 @@ class ComparedClips(ClipReader):
         taken = {*names, *names.values()}
         pairs = {**names, **{name: name for name in self.names if keep_others and name not in taken}}
         self.stored_names = {new: old for new, old in pairs.items() if new != old}
-        if self._store:
-            self._store.clips = {new: self._store.clips[old] for new, old in pairs.items()}
+        if self.store:
+            self.store.clips = {new: self.store.clips[old] for new, old in pairs.items()}
         else:
-            self._videos = {new: self._videos[old] for new, old in pairs.items()}
+            self.videos = {new: self.videos[old] for new, old in pairs.items()}
 
 
 def stored_reading(clips: ClipReader) -> dict[str, bool | str]:

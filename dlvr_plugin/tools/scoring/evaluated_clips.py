@@ -8,7 +8,9 @@ import numpy as np
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import DataError, InvalidValueError
+from dlvr_plugin.data.clips.clip_store import read_records
 from dlvr_plugin.ops.resize import enlarge_image
+from dlvr_plugin.stored.datasets import hash_frame_list
 from dlvr_plugin.tools.scoring.compared_clips import ComparedClips
 from dlvr_plugin.tools.scoring.evaluation_file import GROUND_TRUTH, INPUT, Evaluation, input_label
 from dlvr_plugin.tools.scoring.frame_sizes import mod_crop
@@ -43,8 +45,8 @@ class EvaluatedClips:
                 f'{self.name}: clip {clip} in {self.clips.root} has {num_found} frames, but the evaluation recorded '
                 f'{len(frames)} frames. Put the original frames back, or run dlvr evaluate again.'
             )
-        recorded, listed = self._measured[clip]['sha256'], self.clips.hash_list()
-        found = listed if listed and recorded.keys() == listed.keys() else self.clips.hash_files(clip)
+        recorded = self._measured[clip]['sha256']
+        found = hash_frame_list(self.clips.root, recorded) or self.clips.hash_files(clip)
         if list(found.values()) == list(recorded.values()):  # the files may have been renamed
             return
         for name, digest in found.items():
@@ -56,9 +58,8 @@ class EvaluatedClips:
 
     def warn_of_mere_list(self, clips: Sequence[str]) -> None:
         """Warn if an LMDB dataset cannot be checked for modifications because no frame checksums were recorded."""
-        listed = self.clips.hash_list()
-        is_list_only = listed and any(self._measured[clip]['sha256'].keys() == listed.keys() for clip in clips)
-        if is_list_only and not self.clips.list_has_checksums():
+        is_list_only = any(hash_frame_list(self.clips.root, self._measured[clip]['sha256']) for clip in clips)
+        if is_list_only and not all(record.checksum for record in read_records(self.clips.root)):
             get_root_logger().warning(
                 f'{self.name}: cannot verify that the frames in {self.clips.root} are unchanged since the evaluation, '
                 'because it records only the frame list. Run dlvr evaluate again to record checksums.'

@@ -7,9 +7,7 @@ import pytest
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.data.preparation.build import prepare_store
-from dlvr_plugin.data.preparation.frame_sources import find_source
 from dlvr_plugin.data.preparation.integrity import check_store
-from dlvr_plugin.data.preparation.items import Processing
 from tests.conftest import make_clip
 from tests.helpers import make_lmdb, write_video
 
@@ -121,7 +119,7 @@ def test_non_utf8_file_names_are_rejected(tmp_path, name):
     os.makedirs(os.path.dirname(path))
     with open(path, 'wb'):
         pass
-    for open_clips in (ClipReader, lambda root: find_source(root, Processing(codec='png'))):
+    for open_clips in (ClipReader, lambda root: prepare_store(root, tmp_path / 'out')):
         with pytest.raises(DataError, match=r'\\udcff.*UTF-8') as caught:
             open_clips(tmp_path / 'x')
         str(caught.value).encode()

@@ -7,7 +7,7 @@ from basicsr.utils import FileClient
 
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data.clips.clip_store import ClipStore
-from dlvr_plugin.data.clips.lmdb_records import RecordMap, find_lmdb_problem
+from dlvr_plugin.data.clips.lmdb_records import RecordMap, check_lmdb
 from tests.helpers import make_lmdb
 
 
@@ -71,7 +71,7 @@ def test_truncated_lmdb_is_rejected_before_reading(clip_root, part):
     make_lmdb(clip_root / 'GT', clip_root / 'GT.lmdb')
     file = clip_root / 'GT.lmdb' / 'data.mdb'
     content = file.read_bytes()
-    assert find_lmdb_problem(clip_root / 'GT.lmdb') is None
+    check_lmdb(clip_root / 'GT.lmdb')
     file.write_bytes(content[: int(len(content) * part)])
     message = r'data.mdb is truncated.* \d+ bytes'
     with pytest.raises(DataError, match=message):
@@ -84,11 +84,13 @@ def test_corrupt_or_missing_lmdb_file_is_reported(clip_root):
     make_lmdb(clip_root / 'GT', clip_root / 'GT.lmdb')
     file = clip_root / 'GT.lmdb' / 'data.mdb'
     file.write_bytes(b'no LMDB at all' * 1000)
-    assert 'data.mdb cannot be read' in find_lmdb_problem(clip_root / 'GT.lmdb')
+    with pytest.raises(DataError, match='data.mdb cannot be read'):
+        check_lmdb(clip_root / 'GT.lmdb')
     with pytest.raises(DataError, match=r'GT\.lmdb'):
         FileClient('lmdb', db_paths=[str(clip_root / 'GT.lmdb')], client_keys=['gt'])
     file.unlink()
-    assert 'data.mdb is missing' in find_lmdb_problem(clip_root / 'GT.lmdb')
+    with pytest.raises(DataError, match='data.mdb does not exist'):
+        check_lmdb(clip_root / 'GT.lmdb')
 
 
 def test_corrupt_lmdb_page_error_includes_dataset_path(clip_root):

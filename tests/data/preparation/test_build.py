@@ -18,7 +18,6 @@ from dlvr_plugin.data.clips import store_writer
 from dlvr_plugin.data.clips.clip_store import ClipStore
 from dlvr_plugin.data.preparation import build as prepare_module
 from dlvr_plugin.data.preparation.build import prepare_store
-from dlvr_plugin.data.preparation.frame_sources import find_source
 from dlvr_plugin.data.preparation.items import Processing, unique_names
 from tests.conftest import make_clip
 from tests.data.preparation.builds import contents, kill_often, read_meta, read_records
@@ -297,14 +296,14 @@ def test_prepare_respects_subfolder_and_clip_filters(tmp_path):
     prepare_store(tmp_path / 'scenes', tmp_path / 'GT', subfolder='GT', clips=['a', 'c'])
     found = sorted(path.relative_to(tmp_path / 'GT').as_posix() for path in (tmp_path / 'GT').glob('*/*'))
     assert found == ['a/00000000.png', 'a/00000001.png', 'c/00000000.png', 'c/00000001.png']
-    with pytest.raises(DataError, match=r'scenes .* d\..*a, b, c'):
+    with pytest.raises(DataError, match=r'--exclude-clips: d .*scenes.*a, b, c'):
         prepare_store(tmp_path / 'scenes', tmp_path / 'other', subfolder='GT', exclude_clips=['d'])
 
 
 def test_prepare_rejects_mixed_videos_and_frame_folders(clip_root):
     (clip_root / 'GT/film.mp4').touch()
     with pytest.raises(DataError, match=r'GT .*video.*000'):
-        find_source(clip_root / 'GT', Processing())
+        prepare_store(clip_root / 'GT', clip_root / 'out')
 
 
 def test_prepare_applies_downscaling_and_motion_blur(clip_root):

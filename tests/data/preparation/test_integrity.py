@@ -127,7 +127,7 @@ def test_meta_file_mismatches_are_reported(store, tmp_path):
     meta = tmp_path / 'meta.txt'
     meta.write_text('000 7 (64,80,3)\n001 9 (64,80,3)\n002 7 (80,64,3)\n007 7 (64,80,3)\n')
     found = errors(check_meta_info(read_meta_info(meta), check_store(store).store, 'meta.txt'))
-    expected = ['clip 001 .*7 frames.* 9', r'clip 002 .*\(64, 80\).*\(80, 64\)', 'clip 007.*GT.lmdb']
+    expected = ['Clip 001 .*7 frames.* 9', r'Clip 002 .*\(64, 80\).*\(80, 64\)', 'clip 007.*GT.lmdb']
     for message, pattern in zip(found, expected, strict=True):
         assert re.match(f'meta.txt: .*{pattern}', message)
     with pytest.raises(DataError, match='Clip 001 .* 7 frames.*meta.txt.* 9'):
@@ -174,7 +174,7 @@ def test_check_pairs_reports_name_length_and_size_mismatches(clip_root):
     found = pairs(clip_root / 'GT', clip_root / 'X4', 4)
     assert re.search('X4: clip 000: .*[Cc]lip 000 .*X4', found[0])
     assert re.search('X4: clip 001: .*001/00000006.*X4', found[1])
-    assert re.search(r'X4: clip 002: .*\(15, 20\).*\(64, 80\).*scale 4', found[2])
+    assert re.search(r'X4: clip 002: .*15x20.*64x80.*scale 4', found[2])
 
 
 def test_shifted_lq_clip_is_reported(tmp_path):

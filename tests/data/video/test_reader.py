@@ -175,7 +175,7 @@ def test_video_that_an_earlier_version_split_in_part_starts_over(videos, tmp_pat
         raise DataError('interrupted')
 
     with monkeypatch.context() as earlier:
-        earlier.setattr(video_source, '_ALIGNED', '')
+        earlier.setattr(video_source, 'CUT_DETECTION', '')
         earlier.setattr(video_source, 'split_scenes', interrupted)
         with pytest.raises(DataError, match='interrupted'):
             prepare_store(videos / 'still.avi', tmp_path / 'clips.lmdb')

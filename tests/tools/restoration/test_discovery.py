@@ -48,7 +48,7 @@ def test_discovery_prefixes_subfolder_names_and_logs_missing_frames(tmp_path, ho
     (tmp_path / 'notes.txt').touch()
     assert [source.name for source in find_sources([str(tmp_path)])] == ['a', 'b_clip']
     assert host_log[0].endswith('notes.txt.')
-    assert all(part in host_log[1] for part in ('missing', '3 to 4'))
+    assert all(part in host_log[1] for part in ('missing', 'f3 to f4'))
     assert len(host_log) == 2
 
 
