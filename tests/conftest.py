@@ -113,9 +113,9 @@ def _seeded():
 
 
 @pytest.fixture(autouse=True)
-def retry_delays():
-    """Keep downloads on this machine, and record the delays between their attempts instead of waiting."""
-    delays, urlopen = [], torch.hub.urlopen
+def _offline():
+    """Keep downloads on this machine."""
+    urlopen = torch.hub.urlopen
 
     def open_local(request):
         if urlparse(request.full_url).hostname not in (None, '127.0.0.1'):
@@ -124,8 +124,7 @@ def retry_delays():
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(torch.hub, 'urlopen', open_local)
-        patch.setattr('dlvr_plugin.core.retries.sleep', delays.append)
-        yield delays
+        yield
 
 
 def make_clip(folder: Path, num_frames: int, size: tuple[int, int], suffix: str = '.png', seed: int = 0) -> None:

@@ -2,12 +2,10 @@
 
 import random
 from collections.abc import Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import contextmanager
 
 import numpy as np
 import torch
-
-from dlvr_plugin.core.shared_generator import sharing
 
 
 def mix_seeds(*numbers: int) -> int:
@@ -26,11 +24,6 @@ def seed_cpu(*numbers: int) -> int:
     np.random.seed(seed % 2**32)
     torch.random.default_generator.manual_seed(seed)
     return seed
-
-
-def shared_draws(*numbers: int) -> AbstractContextManager[None]:
-    """Return a context manager that seeds ``shared_generator`` from the given non-negative integers."""
-    return sharing(torch.Generator().manual_seed(mix_seeds(*numbers)))
 
 
 def seed_everything(*numbers: int) -> None:

@@ -6,8 +6,8 @@ from pathlib import Path
 
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.filesystem.files import atomic_folder
-from dlvr_plugin.data.preparation.build import make_demo_clips, write_clip
-from dlvr_plugin.data.preparation.demo_clips import DEMO_CLIPS, load_photograph, render_clip
+from dlvr_plugin.data.preparation.build import write_clip
+from dlvr_plugin.data.preparation.demo_clips import DEMO_CLIPS, load_photograph, make_demo_clips, render_clip
 
 # No training clip shows these halves. The demo's settings were chosen on the bottom halves.
 TEXTURES = {'fur': 'chelsea_top', 'grass': 'grass_top', 'gravel': 'gravel_top'}

@@ -8,7 +8,7 @@ import torch
 from basicsr.models import build_model
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.core.random_state import shared_draws
+from dlvr_plugin.core.shared_generator import sharing
 from dlvr_plugin.method.recipes.builtin import MATCHING_SCALE, RANDOM_T_CHANNELS
 from tests.basicsr_integration.stock_runs import stock_options
 from tests.helpers import tiny_options, write_options
@@ -66,7 +66,7 @@ def test_learned_loss_produces_same_weights_as_discriminative_space_model(clip_r
     for iteration in (1, 2, 3):
         batch = {'lq': torch.rand(2, *frames, 3, 12, 12), 'gt': torch.rand(2, *frames, 3, 48, 48)}
         for each in (with_loss, with_model):
-            with shared_draws(iteration):
+            with sharing(torch.Generator().manual_seed(iteration)):
                 each.feed_data(batch)
                 each.optimize_parameters(iteration)
     pairs = (with_loss.net_g, net_t), (with_model.net_g, with_model.net_t)

@@ -10,9 +10,8 @@ from dlvr_plugin.core.random_state import (
     random_states_kept,
     seed_cpu,
     seed_everything,
-    shared_draws,
 )
-from dlvr_plugin.core.shared_generator import shared_generator
+from dlvr_plugin.core.shared_generator import shared_generator, sharing
 from dlvr_plugin.runs.training.loaders import DataOrder, SeededDataset
 
 
@@ -68,11 +67,11 @@ def test_shared_generator_is_independent_of_global_random_state():
     for place, numbers in enumerate([(1, 2), (1, 2), (1, 3)]):
         seed_everything(place)  # each batch of an iteration is seeded differently
         state = torch.random.get_rng_state()
-        with shared_draws(*numbers):
+        with sharing(torch.Generator().manual_seed(mix_seeds(*numbers))):
             draws.append(torch.rand(4, generator=shared_generator()))
         assert torch.equal(torch.random.get_rng_state(), state)
     assert torch.equal(draws[0], draws[1])
     assert not torch.equal(draws[0], draws[2])
-    with pytest.raises(KeyError), shared_draws(1):
+    with pytest.raises(KeyError), sharing(torch.Generator()):
         raise KeyError
     assert shared_generator() is None

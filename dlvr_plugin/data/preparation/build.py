@@ -13,12 +13,11 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
-import cv2
 import numpy as np
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.core.filesystem.files import atomic_folder, partial_path, write_atomic
+from dlvr_plugin.core.filesystem.files import partial_path, write_atomic
 from dlvr_plugin.core.filesystem.outputs import check_not_input
 from dlvr_plugin.core.platforms import relative_path
 from dlvr_plugin.core.progress_bar import progress_bar
@@ -37,8 +36,6 @@ from dlvr_plugin.data.clips.dataset_origin import (
 from dlvr_plugin.data.clips.images import write_image
 from dlvr_plugin.data.clips.own_outputs import skip_restored
 from dlvr_plugin.data.clips.store_writer import StoreWriter, check_replaceable, read_warnings, unfinished_settings
-from dlvr_plugin.data.degradations import Degradation
-from dlvr_plugin.data.preparation.demo_clips import DEMO_CLIPS, load_photograph, render_clip
 from dlvr_plugin.data.preparation.frame_sources import ClipFrames
 from dlvr_plugin.data.preparation.items import Processing, SourceEnd
 from dlvr_plugin.data.preparation.source_files import SourceFiles, compare_source
@@ -242,32 +239,6 @@ def write_clip(folder: Path, frames: Iterable[np.ndarray]) -> None:
     folder.mkdir(parents=True)
     for index, frame in enumerate(frames):
         write_image(folder / f'{index:08d}.png', frame)
-
-
-def make_demo_clips(root: Path, *, num_frames: int = 100, size: tuple[int, int] = (192, 256)) -> None:
-    """Generate the demo clips in the REDS layout: ``train_sharp``, ``train_sharp_bicubic/X4`` and meta files.
-
-    BasicSR's REDS datasets require 100 frames per clip. ``size`` is the frame height and width.
-
-    Raises:
-        InvalidValueError: The height or width is not a multiple of 4.
-        FileExistsError: The folder already exists.
-    """
-    if size[0] % 4 or size[1] % 4:
-        raise InvalidValueError(f'Height and width must be multiples of 4, got {size[0]}x{size[1]}.')
-    with atomic_folder(root) as partial:
-        for name, (photograph, motion) in progress_bar(DEMO_CLIPS.items(), desc='Demo clips', unit='clip'):
-            photo = cv2.cvtColor(load_photograph(photograph), cv2.COLOR_RGB2BGR)
-            write_clip(partial / 'train_sharp' / name, render_clip(photo, motion, num_frames=num_frames, size=size))
-        prepare_store(
-            partial / 'train_sharp',
-            partial / 'train_sharp_bicubic' / 'X4',
-            processing=Processing(codec='png', degradation=Degradation(scale=4)),
-        )
-        meta_info = partial / 'meta_info_demo_GT.txt'
-        make_meta_info(partial / 'train_sharp', meta_info)
-        val_line = meta_info.read_text(encoding='utf-8').splitlines(keepends=True)[0]
-        (partial / 'meta_info_demo_val_GT.txt').write_text(val_line, encoding='utf-8')
 
 
 def make_meta_info(root: Path, target: Path) -> None:

@@ -2,10 +2,18 @@
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from pathlib import Path
 
 import cv2
 import numpy as np
 from skimage import data as photographs
+
+from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.filesystem.files import atomic_folder
+from dlvr_plugin.core.progress_bar import progress_bar
+from dlvr_plugin.data.degradations import Degradation
+from dlvr_plugin.data.preparation.build import make_meta_info, prepare_store, write_clip
+from dlvr_plugin.data.preparation.items import Processing
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -95,3 +103,29 @@ def _paste_disc(view: np.ndarray, photo: np.ndarray, center: np.ndarray, radius:
     distance = np.hypot(columns - center[0], rows - center[1])
     alpha = np.clip(radius - distance + 0.5, 0, 1)[..., None]
     return np.rint(alpha * texture + (1 - alpha) * view).astype(np.uint8)
+
+
+def make_demo_clips(root: Path, *, num_frames: int = 100, size: tuple[int, int] = (192, 256)) -> None:
+    """Generate the demo clips in the REDS layout: ``train_sharp``, ``train_sharp_bicubic/X4`` and meta files.
+
+    BasicSR's REDS datasets require 100 frames per clip. ``size`` is the frame height and width.
+
+    Raises:
+        InvalidValueError: The height or width is not a multiple of 4.
+        FileExistsError: The folder already exists.
+    """
+    if size[0] % 4 or size[1] % 4:
+        raise InvalidValueError(f'Height and width must be multiples of 4, got {size[0]}x{size[1]}.')
+    with atomic_folder(root) as partial:
+        for name, (photograph, motion) in progress_bar(DEMO_CLIPS.items(), desc='Demo clips', unit='clip'):
+            photo = cv2.cvtColor(load_photograph(photograph), cv2.COLOR_RGB2BGR)
+            write_clip(partial / 'train_sharp' / name, render_clip(photo, motion, num_frames=num_frames, size=size))
+        prepare_store(
+            partial / 'train_sharp',
+            partial / 'train_sharp_bicubic' / 'X4',
+            processing=Processing(codec='png', degradation=Degradation(scale=4)),
+        )
+        meta_info = partial / 'meta_info_demo_GT.txt'
+        make_meta_info(partial / 'train_sharp', meta_info)
+        val_line = meta_info.read_text(encoding='utf-8').splitlines(keepends=True)[0]
+        (partial / 'meta_info_demo_val_GT.txt').write_text(val_line, encoding='utf-8')

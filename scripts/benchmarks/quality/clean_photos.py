@@ -25,7 +25,6 @@ from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.progress_bar import progress_bar
-from dlvr_plugin.core.retries import with_retries
 from dlvr_plugin.data.clips.images import decode_image, image_bytes
 from dlvr_plugin.ops.resize import bicubic_downsample
 
@@ -72,7 +71,7 @@ def download(photo: Photo, host: str, folder: Path) -> bytes:
         content, origin, remedy = cached.read_bytes(), str(cached), 'Move or delete this file, and try again.'
     else:
         try:
-            content, origin, remedy = with_retries(lambda: _read(url)), url, f'Try again, or {_MIRROR}.'
+            content, origin, remedy = _read(url), url, f'Try again, or {_MIRROR}.'
         except (OSError, HTTPException, ValueError) as error:
             raise DataError(
                 f'Failed to download {url} ({error}). Run the command again to resume, or {_MIRROR}.'

@@ -2,8 +2,7 @@ import cv2
 import numpy as np
 import pytest
 
-from dlvr_plugin.data.preparation.build import make_demo_clips
-from dlvr_plugin.data.preparation.demo_clips import DEMO_CLIPS, Motion, load_photograph, render_clip
+from dlvr_plugin.data.preparation.demo_clips import DEMO_CLIPS, Motion, load_photograph, make_demo_clips, render_clip
 from tests.helpers import REPOSITORY
 from tests.warm_python import run_python
 

@@ -178,7 +178,7 @@ def test_check_pairs_reports_name_length_and_size_mismatches(clip_root):
 
 
 def test_shifted_lq_clip_is_reported(tmp_path):
-    from dlvr_plugin.data.preparation.build import make_demo_clips
+    from dlvr_plugin.data.preparation.demo_clips import make_demo_clips
 
     make_demo_clips(tmp_path / 'demo', num_frames=3)
     gt, lq = tmp_path / 'demo/train_sharp', tmp_path / 'demo/train_sharp_bicubic/X4'

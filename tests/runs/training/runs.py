@@ -16,7 +16,7 @@ from typing import Any
 
 import torch
 
-from dlvr_plugin.runs.evaluation import validation
+from dlvr_plugin.runs.evaluation import measuring
 from tests.forkserver import CONTEXT
 from tests.helpers import write_options
 
@@ -127,7 +127,7 @@ def _run(
         sys.exit(1)
 
 
-_KILLED_AT = {'kill_at_sync': (os, 'fsync'), 'kill_at_frame': (validation, 'measure_frame')}
+_KILLED_AT = {'kill_at_sync': (os, 'fsync'), 'kill_at_frame': (measuring, 'measure_frame')}
 
 
 def _kill_at_call(owner: Any, name: str, number: int) -> None:

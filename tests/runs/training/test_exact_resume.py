@@ -10,7 +10,7 @@ import pytest
 
 from dlvr_plugin import train as train_command
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.runs.evaluation import validation
+from dlvr_plugin.runs.evaluation import measuring
 from dlvr_plugin.runs.training import loaders
 from tests.conftest import make_clip, make_clips
 from tests.helpers import as_adversarial, as_host_model, tiny_options, video_test_set, write_options
@@ -125,7 +125,7 @@ def test_resume_reruns_interrupted_validation(clip_root, tmp_path, monkeypatch, 
     opt['logger']['save_checkpoint_freq'] = 1000
     run({**opt, 'name': 'undisturbed'}, tmp_path)
     assert [path.name for path in tmp_path.glob('experiments/undisturbed/*/*.state')] == ['4.state']  # as configured
-    path, measure_frame = write_options(opt, tmp_path / 'options.yml'), validation.measure_frame
+    path, measure_frame = write_options(opt, tmp_path / 'options.yml'), measuring.measure_frame
     frames = iter(range(1, 100))  # 8 frames per validation
 
     def measure(*args, **options):
@@ -136,14 +136,14 @@ def test_resume_reruns_interrupted_validation(clip_root, tmp_path, monkeypatch, 
             raise DataError('00000003.png is truncated')
         return measure_frame(*args, **options)
 
-    monkeypatch.setattr(validation, 'measure_frame', measure)
+    monkeypatch.setattr(measuring, 'measure_frame', measure)
     assert train_command.main(['-opt', str(path), '--auto_resume']) == 128 + signal.SIGUSR1
     assert any('Stopped and saved at iteration 2' in message for message in host_log)
     frames = iter(range(9, 100))
     assert train_command.main(['-opt', str(path), '--auto_resume']) == 1
     assert any('Validation failed at iteration 4' in message for message in host_log)
     assert (tmp_path / 'experiments/tiny/models/net_g_latest.pth').exists()
-    monkeypatch.setattr(validation, 'measure_frame', measure_frame)
+    monkeypatch.setattr(measuring, 'measure_frame', measure_frame)
     run(opt, tmp_path, '--auto_resume')
     assert_equal(everything(tmp_path, 'undisturbed', 4), everything(tmp_path, 'tiny', 4))
 

@@ -11,6 +11,7 @@ import pytest
 from PIL import Image
 
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.data.preparation.build import prepare_store
 from dlvr_plugin.data.preparation.items import Processing
@@ -101,7 +102,7 @@ def test_report_warns_if_an_lmdb_cannot_be_verified(folders, host_log):
     prepare_store(folders / 'bad', folders / 'r.lmdb', processing=Processing(codec='png'))
     found = run_of(folders, 'r.lmdb').run()
     # Version 0.1.0 hashed only the frame list, not the records.
-    found['methods']['ours']['clips']['a']['sha256'] = ClipReader(folders / 'r.lmdb').hash_list()
+    found['methods']['ours']['clips']['a']['sha256'] = {'meta_info.txt': hash_file(folders / 'r.lmdb/meta_info.txt')}
     (folders / 'metrics.json').write_text(format_json(found))
     write_report(folders, folders / 'report')
     warnings = [message for message in host_log if 'cannot verify' in message]
