@@ -40,8 +40,7 @@ from typing import TYPE_CHECKING, Any
 
 from dlvr_plugin.basicsr_integration.registration import register, register_with_basicsr
 from dlvr_plugin.core.platforms import enable_mps_fallback
-from dlvr_plugin.core.program import let_threads_sleep
-from dlvr_plugin.core.telemetry import disable_telemetry
+from dlvr_plugin.core.program import disable_telemetry, let_threads_sleep
 from dlvr_plugin.core.version import __version__
 from dlvr_plugin.stored.pickles import find_moved_classes
 

@@ -7,11 +7,10 @@ from collections.abc import Sequence
 from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.platforms import keep_freed_memory
-from dlvr_plugin.core.project_root import project_root
-from dlvr_plugin.core.run_resources import RUN_RESOURCES
+from dlvr_plugin.core.program import RUN_RESOURCES, project_root
 from dlvr_plugin.runs.pipelines.parse import parse_options, process_group
 from dlvr_plugin.runs.pipelines.test_run import test
-from dlvr_plugin.tools.scoring.next_command import suggest_evaluation
+from dlvr_plugin.tools.scoring.evaluation_run import suggest_evaluation
 
 
 def main(argv: Sequence[str] | None = None) -> int:

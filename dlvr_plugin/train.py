@@ -9,9 +9,8 @@ from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.basicsr_integration.patches import speedups
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.platforms import keep_freed_memory
-from dlvr_plugin.core.project_root import project_root
-from dlvr_plugin.core.run_devices import requesting_gpus
-from dlvr_plugin.core.run_resources import RUN_RESOURCES
+from dlvr_plugin.core.program import RUN_RESOURCES, project_root
+from dlvr_plugin.core.system import requesting_gpus
 from dlvr_plugin.options.capabilities import decide_capabilities
 from dlvr_plugin.runs.pipelines.parse import parse_options, process_group
 from dlvr_plugin.runs.pipelines.training_loop import train

@@ -11,8 +11,8 @@ import tokenize
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))  # the plugin does not have to be installed
+from dlvr_plugin.core.basicsr_api import hash_syntax
 from dlvr_plugin.core.stock_functions import STOCK_FUNCTIONS
-from dlvr_plugin.core.syntax import hash_syntax
 
 
 def read_function(file: Path, name: str) -> str | None:

@@ -16,7 +16,7 @@ from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import DataError, InvalidValueError, UserError
 from dlvr_plugin.core.platforms import IS_WINDOWS
 from dlvr_plugin.core.system import count_usable_gpus
-from dlvr_plugin.metrics.lpips_distance import LpipsDistance
+from dlvr_plugin.metrics.lpips_metric import LpipsDistance
 from dlvr_plugin.tools.scoring.evaluation_file import read_evaluation
 from dlvr_plugin.weights.model_zoo import install_model
 

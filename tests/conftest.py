@@ -20,7 +20,7 @@ from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.basicsr_integration.patches import speedups
 from dlvr_plugin.core.program import freeze_objects, garbage_collection_paused
 from dlvr_plugin.data.clips.clip_folders import log_once
-from dlvr_plugin.metrics.weights import load_network
+from dlvr_plugin.metrics.spec import load_network
 
 _CONVENIENCE = ('tests/benchmarks/', 'tests/cli/', 'tests/tools/', 'tests/data/video/')
 # Instructions for enabling skipped tests, keyed by a substring of the skip reason.

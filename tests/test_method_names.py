@@ -11,13 +11,12 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from dlvr_plugin.cli.main import parse
-from dlvr_plugin.cli.resolve import parse_results
 from dlvr_plugin.core.names import why_not_a_folder
 from dlvr_plugin.options.arguments import missing_input
-from dlvr_plugin.tools.report.curve_figures import draw_curves, draw_tradeoff
+from dlvr_plugin.tools.report.curve_figures import Series, draw_curves, draw_tradeoff
 from dlvr_plugin.tools.report.figure_style import add_text, fit_texts, new_figure
 from dlvr_plugin.tools.report.table_formats import escape_latex, escape_markdown, format_latex_table
-from dlvr_plugin.tools.report.training_log import Series
+from dlvr_plugin.tools.scoring.evaluation_file import parse_results
 from tests.tools.sweep.inputs import plan
 from tests.tools.sweep.made_sweeps import METRICS
 

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from dlvr_plugin.core.telemetry import disable_telemetry
+from dlvr_plugin.core.program import disable_telemetry
 from tests.cli.restore_files import write_model, write_video
 from tests.helpers import REPOSITORY, tiny_options, write_options
 

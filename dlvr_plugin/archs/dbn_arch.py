@@ -9,7 +9,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from dlvr_plugin.archs.frame_checks import check_frames, pad_sides
+from dlvr_plugin.archs.layers import check_frames, pad_sides
 from dlvr_plugin.archs.spec import ArchSpec
 from dlvr_plugin.core.declarations import CHANNELS, Range, check_arguments
 from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in

@@ -19,7 +19,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor
 
-from dlvr_plugin.archs.memory_format import in_fast_format
+from dlvr_plugin.archs.layers import in_fast_format
 from dlvr_plugin.archs.spec import WindowParts
 from dlvr_plugin.core.stock_functions import stock_hash
 

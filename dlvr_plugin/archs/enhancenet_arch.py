@@ -10,10 +10,8 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from dlvr_plugin.archs.basicsr_specs import UPSAMPLER
-from dlvr_plugin.archs.frame_checks import check_frames
-from dlvr_plugin.archs.memory_format import in_fast_format
+from dlvr_plugin.archs.layers import TopLeftBicubic, check_frames, in_fast_format
 from dlvr_plugin.archs.spec import ArchSpec
-from dlvr_plugin.archs.upsampling import TopLeftBicubic
 from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.declarations import BLOCKS, CHANNELS, check_arguments
 from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in

@@ -9,10 +9,8 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from dlvr_plugin.archs.frame_checks import check_frames, pad_sides
-from dlvr_plugin.archs.memory_format import channels_last_on_cpu
+from dlvr_plugin.archs.layers import ZeroPreservingBlock, channels_last_on_cpu, check_frames, pad_sides
 from dlvr_plugin.archs.spec import ArchSpec
-from dlvr_plugin.archs.zero_preserving_block import ZeroPreservingBlock
 from dlvr_plugin.core.declarations import CHANNELS, check_arguments
 from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
 

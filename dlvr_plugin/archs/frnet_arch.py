@@ -10,11 +10,15 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from dlvr_plugin.archs.frame_checks import check_frames, check_state
-from dlvr_plugin.archs.memory_format import in_fast_format
-from dlvr_plugin.archs.recurrence import restore_by_steps
+from dlvr_plugin.archs.layers import (
+    TopLeftBicubic,
+    check_frames,
+    check_state,
+    in_fast_format,
+    restore_by_steps,
+    top_left_bilinear,
+)
 from dlvr_plugin.archs.spec import ArchSpec
-from dlvr_plugin.archs.upsampling import TopLeftBicubic, top_left_bilinear
 from dlvr_plugin.core.declarations import BLOCKS, CHANNELS, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in

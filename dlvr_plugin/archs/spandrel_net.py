@@ -11,8 +11,7 @@ from torch import Tensor, nn
 from dlvr_plugin.archs.spec import ArchSpec, NetworkSpec
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
-from dlvr_plugin.weights.checkpoint import read_checkpoint
-from dlvr_plugin.weights.state_dicts import key_to_restore_with, weights_in
+from dlvr_plugin.weights.checkpoint import key_to_restore_with, read_checkpoint, weights_in
 
 _EXAMPLE = 'network_g:\n  type: FRNet\n  num_feat: 64'
 _RED, _GREEN, _BLUE = 0.299, 0.587, 0.114  # BT.601 luma weights

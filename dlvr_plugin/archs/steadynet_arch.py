@@ -9,11 +9,14 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from dlvr_plugin.archs.frame_checks import check_frames, check_state
-from dlvr_plugin.archs.memory_format import channels_last_on_cpu
-from dlvr_plugin.archs.recurrence import restore_by_steps
+from dlvr_plugin.archs.layers import (
+    ZeroPreservingBlock,
+    channels_last_on_cpu,
+    check_frames,
+    check_state,
+    restore_by_steps,
+)
 from dlvr_plugin.archs.spec import ArchSpec
-from dlvr_plugin.archs.zero_preserving_block import ZeroPreservingBlock
 from dlvr_plugin.core.declarations import BLOCKS, CHANNELS, NOT_NEGATIVE, check_arguments
 from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
 from dlvr_plugin.ops.flow import estimate_flow, warp

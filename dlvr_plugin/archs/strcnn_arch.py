@@ -9,9 +9,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from dlvr_plugin.archs.frame_checks import check_frames, check_state, pad_sides
-from dlvr_plugin.archs.memory_format import in_fast_format
-from dlvr_plugin.archs.recurrence import restore_by_steps
+from dlvr_plugin.archs.layers import check_frames, check_state, in_fast_format, pad_sides, restore_by_steps
 from dlvr_plugin.archs.spec import ArchSpec
 from dlvr_plugin.core.declarations import BLOCKS, CHANNELS, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from dlvr_plugin.core.basicsr_api import hash_source, is_missing
-from dlvr_plugin.core.run_resources import RUN_RESOURCES
+from dlvr_plugin.core.program import RUN_RESOURCES
 from dlvr_plugin.core.stock_functions import STOCK_FUNCTIONS, stock_hash
 from dlvr_plugin.core.wrappers import Function, wrap
 

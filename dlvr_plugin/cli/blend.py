@@ -35,9 +35,8 @@ def add_parser(groups: Any) -> None:
 def run(args: argparse.Namespace) -> None:
     """Interpolate between the two checkpoints and write the result."""
     from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
-    from dlvr_plugin.core.filesystem.outputs import check_output
-    from dlvr_plugin.core.filesystem.stamps import has_stamp, stamp
-    from dlvr_plugin.tools.conversion.blend import blend
+    from dlvr_plugin.core.filesystem.outputs import check_output, has_stamp, stamp
+    from dlvr_plugin.tools.conversion.weight_files import blend
 
     if not 0 <= args.share <= 1:
         raise InvalidValueError(f'--share must be between 0 and 1, got {args.share}.')

@@ -42,13 +42,11 @@ def run(args: argparse.Namespace) -> None:
     """Write the converted checkpoint and print the ``network_g`` options needed to load it."""
     from dlvr_plugin.archs import spec_of
     from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
-    from dlvr_plugin.core.filesystem.outputs import check_output
-    from dlvr_plugin.core.filesystem.stamps import has_stamp, stamp
+    from dlvr_plugin.core.filesystem.outputs import check_output, has_stamp, stamp
     from dlvr_plugin.tools.conversion.published_weights import convert
-    from dlvr_plugin.weights.checkpoint import checkpoint_bytes
-    from dlvr_plugin.weights.description import DESCRIPTION, describe_network
-    from dlvr_plugin.weights.mmagic_format import to_mmagic
-    from dlvr_plugin.weights.onnx_files import reject_onnx
+    from dlvr_plugin.weights.checkpoint import DESCRIPTION, checkpoint_bytes, describe_network
+    from dlvr_plugin.weights.foreign_names import to_mmagic
+    from dlvr_plugin.weights.model_zoo import reject_onnx
 
     if args.target.suffix != '.pth':
         raise InvalidValueError(

@@ -29,8 +29,7 @@ from dlvr_plugin.runs.evaluation.protocol import Protocol
 
 if TYPE_CHECKING:
     from dlvr_plugin.data.clips.clip_reader import ClipReader
-    from dlvr_plugin.metrics.spec import MetricSpec
-    from dlvr_plugin.metrics.weights import MetricNetwork
+    from dlvr_plugin.metrics.spec import MetricNetwork, MetricSpec
     from dlvr_plugin.tools.scoring.compared_clips import ComparedClips
 
 _JOURNAL = '.measured.jsonl'
@@ -153,8 +152,7 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.metrics import METRICS
     from dlvr_plugin.metrics.spec import check_metrics, check_references
     from dlvr_plugin.runs.checks.shifts import describe_shifts
-    from dlvr_plugin.tools.report.evaluation_folder import check_folder, write_evaluation
-    from dlvr_plugin.tools.report.evaluation_tables import format_evaluation
+    from dlvr_plugin.tools.report.evaluation_tables import check_folder, format_evaluation, write_evaluation
     from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
 
     check_least(args, 1, 'jobs')
@@ -209,10 +207,10 @@ def _open_clips(
     args: argparse.Namespace,
 ) -> 'tuple[ComparedClips | None, ComparedClips | None, dict[str, ComparedClips]]':
     """Open the ground truth, the input and the results, and pair their clips."""
-    from dlvr_plugin.cli.resolve import parse_results
-    from dlvr_plugin.data.clips.related_clips import open_related
+    from dlvr_plugin.data.clips.clip_reader import open_related
     from dlvr_plugin.metrics import METRICS
     from dlvr_plugin.tools.scoring.compared_clips import ComparedClips, assign_reading, check_dynamic_range, pair_clips
+    from dlvr_plugin.tools.scoring.evaluation_file import parse_results
 
     reading = read_video_flags(args)
     open_clips = partial(ComparedClips, allow_cut_videos=args.allow_cut_videos)

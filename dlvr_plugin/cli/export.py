@@ -82,12 +82,10 @@ def run(args: argparse.Namespace) -> None:
 
     from dlvr_plugin.core.filesystem.files import make_folder
     from dlvr_plugin.core.filesystem.outputs import check_output
-    from dlvr_plugin.tools.conversion.exported import is_exported_weights
-    from dlvr_plugin.weights.checkpoint import read_checkpoint
-    from dlvr_plugin.weights.description import description_in
-    from dlvr_plugin.weights.mmagic_format import PARAM_KEYS, from_mmagic, is_whole_model
-    from dlvr_plugin.weights.onnx_files import is_onnx, reject_onnx
-    from dlvr_plugin.weights.state_dicts import key_to_restore_with, weights_in
+    from dlvr_plugin.tools.conversion.weight_files import is_exported_weights
+    from dlvr_plugin.weights.checkpoint import description_in, key_to_restore_with, read_checkpoint, weights_in
+    from dlvr_plugin.weights.foreign_names import PARAM_KEYS, from_mmagic, is_whole_model
+    from dlvr_plugin.weights.model_zoo import is_onnx, reject_onnx
 
     if sum(each is not None for each in (args.target, args.safetensors, args.onnx)) > 1:
         raise InvalidValueError('Only one output file can be written. Pass either --onnx FILE or --safetensors FILE.')
@@ -140,9 +138,8 @@ def _write(
     from dlvr_plugin.cli.output_names import warn_about_format
     from dlvr_plugin.core.filesystem.files import write_atomic
     from dlvr_plugin.core.filesystem.outputs import write_outputs
-    from dlvr_plugin.tools.conversion.exported import EXPORT, PYTORCH_SUFFIXES, is_exported_weights
-    from dlvr_plugin.weights.checkpoint import checkpoint_bytes
-    from dlvr_plugin.weights.description import DESCRIPTION
+    from dlvr_plugin.tools.conversion.weight_files import EXPORT, PYTORCH_SUFFIXES, is_exported_weights
+    from dlvr_plugin.weights.checkpoint import DESCRIPTION, checkpoint_bytes
 
     if by_name and target.suffix.lower() in PYTORCH_SUFFIXES:
         content = {'params': weights, EXPORT: metadata, **({DESCRIPTION: description} if description else {})}

@@ -9,10 +9,9 @@ from matplotlib.figure import Figure
 
 from dlvr_plugin.cli.arguments import LOG, check_smooth
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.tools.report.curve_figures import draw_curves, draw_tradeoff
+from dlvr_plugin.tools.report.curve_figures import Series, draw_curves, draw_tradeoff, find_tags, read_scalars
 from dlvr_plugin.tools.report.tradeoff import second_metrics
-from dlvr_plugin.tools.report.training_log import Series, find_tags, read_scalars
-from dlvr_plugin.tools.scoring.evaluated_clips import check_remaining
+from dlvr_plugin.tools.scoring.compared_clips import check_remaining
 from dlvr_plugin.tools.scoring.evaluation_file import Evaluation, read_evaluation
 
 

@@ -10,9 +10,8 @@ import numpy as np
 from matplotlib.figure import Figure
 
 from dlvr_plugin.cli.arguments import LOG
-from dlvr_plugin.cli.resolve import parse_results
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.data.clips.related_clips import open_related
+from dlvr_plugin.data.clips.clip_reader import open_related
 from dlvr_plugin.metrics import METRICS
 from dlvr_plugin.ops.resize import enlarge_image
 from dlvr_plugin.tools.report.frame_figures import (
@@ -24,17 +23,17 @@ from dlvr_plugin.tools.report.frame_figures import (
     temporal_profile,
 )
 from dlvr_plugin.tools.report.table_formats import heading_of
-from dlvr_plugin.tools.scoring.compared_clips import ComparedClips, pair_clips
-from dlvr_plugin.tools.scoring.evaluated_clips import EvaluatedClips
+from dlvr_plugin.tools.scoring.clip_matching import find_mod_crop, mod_crop, size_of
+from dlvr_plugin.tools.scoring.compared_clips import ComparedClips, EvaluatedClips, pair_clips
 from dlvr_plugin.tools.scoring.evaluation_file import (
     GROUND_TRUTH,
     INPUT,
     Evaluation,
     check_method_names,
     input_label,
+    parse_results,
     read_evaluation,
 )
-from dlvr_plugin.tools.scoring.frame_sizes import find_mod_crop, mod_crop, size_of
 
 
 class _ClipSet:

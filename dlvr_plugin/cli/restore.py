@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Any
 
 from dlvr_plugin.cli.arguments import add_video_flags
-from dlvr_plugin.cli.command_parser import RecordValues
+from dlvr_plugin.cli.main import RecordValues
 from dlvr_plugin.core.choices import DEFAULT_STEADY_STRENGTH, KINDS
 from dlvr_plugin.core.user_modules import add_import_flag
 from dlvr_plugin.options.arguments import input_path, input_text, input_weights

@@ -17,14 +17,14 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.system import choose_device
 from dlvr_plugin.tools.engine.bundled_models import DEFAULT_MODEL, is_steady_by_default
 from dlvr_plugin.tools.engine.engine import EngineOptions
-from dlvr_plugin.tools.engine.fading_windows import FADED_FRAMES, WINDOW_FRAMES
+from dlvr_plugin.tools.engine.strategies import FADED_FRAMES, WINDOW_FRAMES
 from dlvr_plugin.tools.report.preview_page import write_preview_page
 from dlvr_plugin.tools.restoration.batch import RestoreRequest
 from dlvr_plugin.tools.restoration.job import RestoreOptions, TargetSize, VideoRestoration
 from dlvr_plugin.tools.restoration.output import VideoOptions
 from dlvr_plugin.tools.restoration.scan import parse_position
 from dlvr_plugin.tools.video_writing.encoder_settings import Quality
-from dlvr_plugin.weights.onnx_files import is_onnx
+from dlvr_plugin.weights.model_zoo import is_onnx
 
 _MIN_SIDE, _MAX_SIDE = 16, 16384
 

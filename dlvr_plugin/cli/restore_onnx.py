@@ -4,8 +4,8 @@ import argparse
 
 from dlvr_plugin.cli.arguments import reject_unused
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.tools.engine.onnx_session import check_onnx_device
-from dlvr_plugin.weights.onnx_files import is_onnx
+from dlvr_plugin.tools.engine.onnx_network import check_onnx_device
+from dlvr_plugin.weights.model_zoo import is_onnx
 
 
 def read_onnx_flags(args: argparse.Namespace) -> list[str]:

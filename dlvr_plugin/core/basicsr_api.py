@@ -1,9 +1,11 @@
-"""A compatibility layer for BasicSR APIs that some forks remove or modify.
+"""Access to the names and the source code of BasicSR, which forks remove or modify.
 
 Modules that must be importable with any fork use these functions instead of importing BasicSR's classes directly.
 """
 
+import ast
 import functools
+import hashlib
 import importlib
 import inspect
 import logging
@@ -12,7 +14,80 @@ from types import CodeType
 from typing import Any, ClassVar, NoReturn
 
 from dlvr_plugin.core.errors import UserError
-from dlvr_plugin.core.syntax import hash_syntax
+
+
+def hash_syntax(source: str) -> str:
+    """Return 16 hexadecimal digits that are the same on every supported version of Python.
+
+    >>> hash_syntax('f("a",)  # comment') == hash_syntax("f('a')") != hash_syntax("f('b')")
+    True
+    """
+    return hashlib.sha256(ascii(_as_lists(_parse(source))).encode()).hexdigest()[:16]
+
+
+@functools.lru_cache(maxsize=1024)
+def keys_read_in(source: str, modules: frozenset[str] = frozenset()) -> frozenset[str]:
+    """Return the strings and attributes with which code can look up an option. Keys that it only writes are excluded.
+
+    So are the attributes of modules, such as ``torch.channels_last``. ``modules`` has those imported outside the code.
+
+    >>> sorted(keys_read_in("log['a'] = opt.get('c')  # opt['d']"))
+    ['c']
+    """
+    nodes = [node for statement in _parse(source) for node in ast.walk(statement)]
+    ignored: set[ast.AST | None] = set()
+    for node in nodes:
+        if isinstance(node, ast.Subscript) and isinstance(node.ctx, ast.Store):
+            ignored.add(node.slice)
+        elif isinstance(node, ast.Call):
+            ignored.add(node.func)
+            if getattr(node.func, 'attr', getattr(node.func, 'id', '')) in ('print', 'debug', 'info', 'warning'):
+                ignored.update(ast.walk(node))  # printing an option does not apply it
+        elif isinstance(node, (ast.Expr, ast.JoinedStr)):
+            ignored.update(ast.iter_child_nodes(node))
+    values = (node.value for node in nodes if isinstance(node, ast.Constant) and node not in ignored)
+    # As in cfg.freeze_g. A single word would also match modules, such as torch.amp.
+    fields = [node for node in nodes if isinstance(node, ast.Attribute) and '_' in node.attr and node not in ignored]
+    imported = (each.asname or each.name for node in nodes if isinstance(node, ast.Import) for each in node.names)
+    others = {'self', 'torch', *modules, *imported}
+    names = (node.attr for node in fields if getattr(node.value, 'id', '') not in others)
+    return frozenset(value for value in (*values, *names) if isinstance(value, str))
+
+
+@functools.lru_cache
+def without_comments(source: str) -> str:
+    """Return code in a standard format, without its comments and docstrings."""
+    module = ast.Module(_parse(source), [])
+    for node in ast.walk(module):
+        if isinstance(body := getattr(node, 'body', None), list):
+            body[:] = [each for each in body if not _is_text(each)]
+    return ast.unparse(module)
+
+
+def _parse(source: str) -> list[ast.stmt]:
+    """Parse code at any indentation. A fragment, such as the line of a lambda, gives no statements."""
+    is_indented = source.startswith((' ', '\t'))  # dedenting fails if a comment or a string starts further left
+    try:
+        statements: list[Any] = ast.parse('if True:\n' * is_indented + source).body
+    except SyntaxError:
+        return []
+    return statements[0].body if is_indented else statements
+
+
+def _is_text(node: Any) -> bool:
+    return isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)
+
+
+def _as_lists(node: Any) -> Any:
+    """Convert a tree to plain values. Unlike ``ast.dump``, omit the empty fields, which differ between versions."""
+    if isinstance(node, list):
+        return [_as_lists(each) for each in node if not _is_text(each)]
+    if isinstance(node, ast.JoinedStr):  # Python 3.12 adds empty strings to format specifications
+        return ['JoinedStr', *_as_lists([each for each in node.values if getattr(each, 'value', None) != ''])]
+    if not isinstance(node, ast.AST):
+        return node
+    fields = ((name, _as_lists(value)) for name, value in ast.iter_fields(node))
+    return [type(node).__name__, *((name, value) for name, value in fields if value not in (None, []))]
 
 
 class MissingInBasicSRError(UserError, ImportError):

@@ -12,12 +12,11 @@ from pathlib import Path
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import StopRequested, UserError, message_of
-from dlvr_plugin.core.machine_errors import explain_machine_error
 from dlvr_plugin.core.names import shorten
 from dlvr_plugin.core.platforms import set_up_console
-from dlvr_plugin.core.project_root import AROUND_PACKAGE
+from dlvr_plugin.core.program import AROUND_PACKAGE
 from dlvr_plugin.core.requirements import explain_missing_package, explain_other_versions
-from dlvr_plugin.core.system import LESS_MEMORY, is_out_of_memory
+from dlvr_plugin.core.system import LESS_MEMORY, explain_machine_error, is_out_of_memory
 from dlvr_plugin.core.workers import describe_dead_worker
 
 _INTERRUPTED = 130  # the shell convention for Ctrl-C

@@ -16,8 +16,8 @@ from typing import Any
 from torch import nn
 from torch.utils.data import Dataset
 
-from dlvr_plugin.core.stock_definitions import STOCK_DEFINITIONS
-from dlvr_plugin.core.syntax import hash_syntax
+from dlvr_plugin.core.basicsr_api import hash_syntax
+from dlvr_plugin.core.stock_functions import STOCK_DEFINITIONS
 
 # What the classes of BasicSR, the plugin and spandrel are built from.
 _LIBRARIES = {*sys.stdlib_module_names, 'torch', 'torchvision', 'numpy', 'scipy', 'tqdm', 'spandrel', 'einops'}

@@ -17,7 +17,7 @@ from basicsr.utils.dist_util import get_dist_info
 from basicsr.utils.options import dict2str
 
 from dlvr_plugin.core.basicsr_api import from_basicsr
-from dlvr_plugin.core.run_resources import RUN_RESOURCES
+from dlvr_plugin.core.program import RUN_RESOURCES
 from dlvr_plugin.core.version import __version__
 
 _RUN_LOG = 'dlvr_run_log'  # the name of the handler

@@ -6,7 +6,7 @@ from difflib import SequenceMatcher, get_close_matches
 from pathlib import Path
 
 from dlvr_plugin.core.platforms import FORBIDDEN_IN_NAMES
-from dlvr_plugin.core.project_root import project_root
+from dlvr_plugin.core.program import project_root
 
 LONGEST_NAME = 221
 """The maximum length of a run or dataset name, in bytes. File names allow 255, and prefixes and suffixes use 34."""

@@ -1,16 +1,44 @@
-"""Process-wide settings for commands. They do not apply when the package is used as a library."""
+"""The process-wide settings, the root folder of the outputs, and the resources of the current run."""
 
 import atexit
+import functools
 import gc
 import os
 import re
 import sys
+import traceback
+import weakref
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
+from types import FrameType
 
+AROUND_PACKAGE = Path(__file__).resolve().parents[2]
+_OPT_OUTS = ('OPENVINO_TELEMETRY_OPTOUT', 'ORT_DISABLE_TELEMETRY')
 _NAMES = ('dlvr', 'dlvr.exe')
 _PACKAGE, _MODULE = 'dlvr_plugin', 'dlvr_plugin.cli'
+RUN_RESOURCES = ExitStack()
+"""Releases the lock, the signal handlers, the log file and the datasets of the current run when it is closed."""
+
+
+def project_root() -> Path:
+    """Return the root folder for experiments and results.
+
+    The ``DLVR_ROOT`` environment variable takes precedence. If it is not set, the repository root is used when running
+    from a source checkout, and the working directory is used otherwise.
+    """
+    if os.environ.get('DLVR_ROOT'):
+        return Path(os.environ['DLVR_ROOT']).resolve()
+    return AROUND_PACKAGE if (AROUND_PACKAGE / 'setup.py').is_file() else Path.cwd()
+
+
+def disable_telemetry() -> None:
+    """Disable OpenVINO and ONNX Runtime telemetry, unless the user has set the corresponding environment variables.
+
+    Both libraries read the environment when they are imported, and child processes inherit it.
+    """
+    for name in _OPT_OUTS:
+        os.environ.setdefault(name, '1')
 
 
 def is_dlvr_command() -> bool:
@@ -87,3 +115,28 @@ def describe_unlinked_tasks() -> str:
     if (tasks := os.environ.get('SLURM_STEP_NUM_TASKS', '1')) == '1':
         return ''
     return f'srun has started {tasks} tasks, but --launcher is not set. To run them together, add --launcher slurm.'
+
+
+def close_with_caller(frame: FrameType) -> None:
+    """End the run when a running function returns, or when the notebook cell ends.
+
+    A script that runs as ``__main__``, as with ``%run``, has its own copy of the pipeline, which cannot be wrapped.
+    """
+    token = frame.f_locals['_dlvr_run'] = set[None]()  # released with the frame
+    RUN_RESOURCES.callback(weakref.finalize(token, RUN_RESOURCES.close).detach)
+    # After an error or an interrupt, the notebook's traceback keeps the variables alive.
+    if shell := getattr(sys.modules.get('IPython'), 'get_ipython', lambda: None)():
+        _free_stopped_run()
+        shell.events.register('post_execute', close := functools.partial(RUN_RESOURCES.close))
+        RUN_RESOURCES.callback(shell.events.unregister, 'post_execute', close)
+
+
+def _free_stopped_run() -> None:
+    """Clear the variables of the notebook's last traceback, which keep a stopped run's model on the GPU."""
+    error = getattr(sys, 'last_value', None)
+    while error:
+        traceback.clear_frames(error.__traceback__)
+        for frame, _ in traceback.walk_tb(error.__traceback__):
+            len(frame.f_locals)  # up to Python 3.12, this access refreshes a copy of the variables
+        error = error.__context__
+    gc.collect()

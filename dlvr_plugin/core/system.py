@@ -1,24 +1,82 @@
-"""Selection and description of compute devices, and detection of out-of-memory errors."""
+"""Selects and describes the compute devices, and explains the errors that the machine causes."""
 
 import functools
 import logging
 import os
 import re
 import sys
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, contextmanager
+from typing import Any
 
 import torch
+from torch.optim import Optimizer
 
 from dlvr_plugin.core.errors import InvalidValueError, with_causes
-from dlvr_plugin.core.machine_errors import explain_unsupported_gpu
+from dlvr_plugin.core.names import shorten
 from dlvr_plugin.core.platforms import has_nvidia_driver
-from dlvr_plugin.core.torch_builds import BUILDS, Card, describe_fix, find_cards
+from dlvr_plugin.core.torch_builds import BUILDS, Card, describe_fix, find_cards, fitting_build
 
+PYTORCH_BUILDS = 'https://pytorch.org/get-started/locally'
+# The exception types are private and differ between PyTorch versions, and torch.compile wraps them as text.
+_UNSUPPORTED_GPU = re.compile(
+    'no kernel image is available|invalid device function|STATUS_(NOT_SUPPORTED_)?ARCH_MISMATCH'
+    '|not compatible with devices with SM'
+)
+_CANNOT_COMPILE = (
+    r'No working C\+\+ compiler|Compiler: .* is not found|Failed to find C compiler|OpenMP support not found'
+    r'|Python\.h.{0,4}(No such file|file not found)|Cannot find a working triton|too old to be supported by the triton'
+    r'|(torch\.compile|Dynamo) is not supported on Python'
+)
+_ADVICE = {
+    _CANNOT_COMPILE: (
+        'torch.compile does not work on this machine. Install what it requires (see docs/platforms.md), or run without '
+        '--compile and train.compile.'
+    ),
+    'Connection (closed|reset) by peer|remote process exited': (
+        'Another process of this run failed or was killed. Fix the error in its output, and resume with --auto_resume.'
+    ),
+    r'unable to (write to file|allocate shared memory.*) </torch_|(out of|insufficient) shared memory': (
+        'The data loading processes have filled /dev/shm. Enlarge it (in Docker, with --shm-size), or lower '
+        'num_worker_per_gpu. With 0 workers, it is not used.'
+    ),
+    'Expected to have finished reduction': (
+        'Some parameters got no gradient during distributed training. Set find_unused_parameters: true.'
+    ),
+}
 LESS_MEMORY = (
     'Lower batch_size_per_gpu or gt_size for training. For testing, use smaller frames, or split long clips with '
     'val.chunk_frames.'
 )
-
 _OUT_OF_MEMORY = re.compile(r"out of memory|can't allocate memory|not enough memory|STATUS_\w*ALLOC(ATION)?_FAILED")
+_requests: list[object] = [None]
+# In these methods, PyTorch's optimizers query a CUDA stream even for parameters on the CPU.
+_CAPTURE_CHECKS = ('_accelerator_graph_capture_health_check', '_cuda_graph_capture_health_check')
+
+
+def explain_unsupported_gpu(error: BaseException) -> str:
+    """Return the cause and the fix if an error means that PyTorch has no kernels for the GPU, and otherwise ''."""
+    if not (match := _UNSUPPORTED_GPU.search(str(error))):
+        return ''
+    count = torch.cuda.device_count() if torch.cuda.is_available() else 0
+    visible = (Card(None, major + minor / 10) for major, minor in map(torch.cuda.get_device_capability, range(count)))
+    cards = [] if torch.version.hip else find_cards() or list(visible)
+    fix = describe_fix(cards) if cards else f'Install a matching build from {PYTORCH_BUILDS}. Old cards need CUDA 12.6.'
+    if cards and (build := fitting_build(cards)) and build.cuda == re.sub(r'^13\..*', '13.0', torch.version.cuda or ''):
+        fix = 'It fits the newest card. Hide older cards with CUDA_VISIBLE_DEVICES, and rebuild any CUDA extensions.'
+    return f'This build of PyTorch {torch.__version__} does not support the GPU ({match[0]}). {fix}'
+
+
+def explain_machine_error(error: BaseException | None) -> str:
+    """Return the cause and the fix if an error, or one of its causes, is a problem of the machine, and otherwise ''."""
+    for cause in with_causes(error):
+        if isinstance(cause, RuntimeError):
+            if problem := explain_unsupported_gpu(cause):
+                return f'{problem} To use the CPU, set the environment variable CUDA_VISIBLE_DEVICES to -1.'
+            for pattern, advice in _ADVICE.items():
+                if match := re.search(f'({pattern}).*', str(cause)):
+                    return f'{advice} PyTorch reported: {shorten(match[0], 200)}'
+    return ''
 
 
 def is_out_of_memory(error: BaseException | None) -> bool:
@@ -124,3 +182,75 @@ def choose_device(name: str | None, flag: str) -> str:
         if problem := _kernel_problem(index):
             raise InvalidValueError(f'{flag} {name} is not usable. {problem}')
     return name
+
+
+@contextmanager
+def requesting_gpus(num_gpu: object) -> Iterator[None]:
+    """Make ``num_gpu`` apply to the launchers, the metrics and the optimizers, which do not receive the options."""
+    with ExitStack() as undo:
+        _requests.append(num_gpu)
+        undo.callback(_requests.pop)
+        for name in vars(Optimizer).keys() & _CAPTURE_CHECKS if num_gpu == 0 else ():
+            undo.callback(setattr, Optimizer, name, vars(Optimizer)[name])
+            setattr(Optimizer, name, lambda self: None)
+        yield
+
+
+def gpus_of_run() -> int:
+    """Return the number of GPUs that the current run may use. With ``num_gpu: 0``, the driver is not even queried."""
+    return 0 if _requests[-1] == 0 else count_usable_gpus()
+
+
+def resolve_devices(opt: dict[str, Any], wanted: object, *, checks: bool = True) -> list[str]:
+    """Resolve ``num_gpu: auto``, switch off the GPU options of the datasets on a CPU, and return the warnings.
+
+    Args:
+        opt: The parsed options, in which BasicSR may have replaced auto with the number of installed GPUs.
+        wanted: ``num_gpu`` as the user wrote it, or None if that is unknown.
+        checks: Whether to also call ``check_devices`` for an explicit number.
+
+    Raises:
+        InvalidValueError: The options request GPUs that are installed, but not usable.
+    """
+    num_gpu, warnings = opt.get('num_gpu'), []
+    # Any other number is the choice of a fork's parser.
+    if wanted in ('auto', None) and num_gpu in ('auto', torch.cuda.device_count()):
+        count, problem = count_usable_gpus(), unused_gpu_problem()
+        opt['num_gpu'] = min(count, 1) if problem else count  # DataParallel would use all visible GPUs
+        warnings += [f'{"Not all GPUs are usable" if count else "Running on the CPU"}. {problem}'] * bool(problem)
+    elif checks:
+        check_devices(opt)
+    for phase, dataset in (opt.get('datasets') or {}).items() if opt.get('num_gpu') == 0 else ():
+        if dataset.get('pin_memory'):
+            dataset['pin_memory'] = False
+        if dataset.get('prefetch_mode') == 'cuda':
+            dataset['prefetch_mode'] = None
+            warnings.append(f'Ignoring datasets.{phase}.prefetch_mode: cuda, because this run is on the CPU.')
+    return warnings
+
+
+def check_devices(opt: Mapping[str, Any]) -> None:
+    """Raise InvalidValueError if ``num_gpu`` requests GPUs that are not usable. This starts the CUDA driver."""
+    if (num_gpu := opt.get('num_gpu')) and (problem := unused_gpu_problem()):
+        count = count_usable_gpus()
+        if not (count and (num_gpu == 1 or opt.get('dist'))):
+            cause = 'DataParallel would include an unusable GPU' if count else 'no GPU is usable. For the CPU, set 0'
+            raise InvalidValueError(f'num_gpu is {num_gpu}, but {cause}. {problem}')
+
+
+def describe_devices(opt: Mapping[str, Any], accum_iter: int = 1) -> str:
+    """Return the log line with the device of a run and, for training, its total batch size."""
+    num_gpu = opt.get('num_gpu')
+    copies = opt.get('world_size', 1) if opt.get('dist') else num_gpu if isinstance(num_gpu, int) and num_gpu else 1
+    text = f'{"the device that the model chooses" if num_gpu else "the CPU"} (num_gpu: {num_gpu})'
+    text = name_device(torch.device('cuda')) if num_gpu and gpus_of_run() else text
+    if copies > 1:
+        text += (
+            f' in each of {copies} processes'
+            if opt.get('dist')
+            else f' and {torch.cuda.device_count() - 1} more, with DataParallel'
+        )
+    if not opt.get('is_train'):
+        return f'Testing on {text}.'
+    batch = ((opt.get('datasets') or {}).get('train') or {}).get('batch_size_per_gpu')
+    return f'Training on {text}.' + (f' The total batch size is {batch * copies * accum_iter}.' if batch else '')

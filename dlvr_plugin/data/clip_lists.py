@@ -9,9 +9,8 @@ import yaml
 
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.names import nearest
-from dlvr_plugin.data.clips.clip_folders import list_some
+from dlvr_plugin.data.clips.clip_folders import find_missing, list_some
 from dlvr_plugin.data.clips.clip_store import ClipStore
-from dlvr_plugin.data.clips.frame_numbers import find_missing
 from dlvr_plugin.ops.frame_windows import Padding, window_indices
 
 

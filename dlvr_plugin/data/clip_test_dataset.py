@@ -1,4 +1,4 @@
-"""A validation and test dataset for custom clips with arbitrary names, lengths, resolutions and file formats.
+"""A validation and test dataset for custom clips, and the frame-by-frame reading of whole-clip samples.
 
 Shapes: T is the number of frames in a clip or window, H and W are the ground-truth size, and h and w are the
 low-quality size.
@@ -15,21 +15,23 @@ from basicsr.utils import get_root_logger
 from torch import Tensor
 from torch.utils.data import Dataset
 
+from dlvr_plugin.core.basicsr_api import from_basicsr, hash_source
 from dlvr_plugin.core.declarations import Range, check_arguments
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.registries import DATASET_REGISTRY, register_in
+from dlvr_plugin.core.stock_functions import stock_hash
 from dlvr_plugin.data.any_degradation import log_degradation
 from dlvr_plugin.data.clip_lists import choose_clips, pads_beyond
-from dlvr_plugin.data.clips.clip_reader import ClipReader
+from dlvr_plugin.data.clips.clip_reader import ClipReader, open_related
 from dlvr_plugin.data.clips.clip_store import check_pair
-from dlvr_plugin.data.clips.dataset_origin import check_ground_truth
-from dlvr_plugin.data.clips.related_clips import open_related
-from dlvr_plugin.data.crops import check_scale, crop_frames, to_float
+from dlvr_plugin.data.clips.provenance import check_ground_truth
 from dlvr_plugin.data.degradations import ComputedType, Degradation, degrade_images
+from dlvr_plugin.data.transforms import check_scale, crop_frames, to_float
 from dlvr_plugin.ops.frame_windows import Padding, window_indices
 
 WHOLE_CLIPS = -1
 """The ``num_frame`` value for networks that accept whole clips of any length."""
+_STOCK_SAMPLE = stock_hash('VideoRecurrentTestDataset.__getitem__')
 
 
 class RecentFrames:
@@ -336,3 +338,32 @@ class ClipTestDataset(Dataset):
     def __getstate__(self) -> dict[str, Any]:
         """Exclude the cached frames from pickling."""
         return {**self.__dict__, '_degraded': {}}
+
+
+def disable_clip_caches(opt: Mapping[str, Any]) -> None:
+    """With ``val.chunk_frames``, keep BasicSR's recurrent test datasets from loading all their frames at the start."""
+    for options in opt['datasets'].values() if (opt.get('val') or {}).get('chunk_frames') else ():
+        if options.get('type') in DATASET_REGISTRY and _is_stock(DATASET_REGISTRY.get(options['type'])):
+            options['cache_data'] = False
+
+
+def read_clip_frames(dataset: Any, index: int) -> Iterator[dict[str, Any]]:
+    """Yield ``lq`` (C, h, w) for each frame of a sample, with ``gt`` (C, H, W) and ``lq_path`` if available.
+
+    A custom dataset can only provide its whole sample.
+    """
+    if type(dataset).__getitem__ is ClipTestDataset.__getitem__:
+        yield from dataset.read_frames(index)
+    elif _is_stock(type(dataset)) and not dataset.cache_data:
+        clip, read = dataset.folders[index], from_basicsr('data.video_test_dataset').read_img_seq
+        for lq, gt in zip(dataset.imgs_lq[clip], dataset.imgs_gt[clip], strict=True):
+            yield {'lq': read([lq])[0], 'gt': read([gt])[0]}
+    else:
+        sample = dataset[index]
+        keys = [key for key in ('lq', 'gt', 'lq_path') if not isinstance(sample.get(key, ''), str)]
+        for frame in range(len(sample['lq'])):
+            yield {key: sample[key][frame] for key in keys}
+
+
+def _is_stock(dataset_class: Any) -> bool:
+    return hash_source(getattr(dataset_class, '__getitem__', None)) == _STOCK_SAMPLE

@@ -8,7 +8,7 @@ from torch import Tensor, nn
 
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.method._runtime.call_record import note_call
+from dlvr_plugin.method._runtime.calls import note_call
 
 _PATCH = 32  # patch size in pixels; patches overlap by half
 

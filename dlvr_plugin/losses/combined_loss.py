@@ -8,8 +8,8 @@ from torch import Tensor, nn
 from dlvr_plugin.core.declarations import NOT_EMPTY, Built, check_arguments
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.losses.loss_lookup import build_loss
-from dlvr_plugin.losses.target_windows import accepts_windows, find_frame_keys, target_of
-from dlvr_plugin.method._runtime.call_record import note_call
+from dlvr_plugin.losses.targets import accepts_windows, find_frame_keys, target_of
+from dlvr_plugin.method._runtime.calls import note_call
 from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
 from dlvr_plugin.method.paper.huber import Weight
 

@@ -7,7 +7,7 @@ from torch import Tensor
 
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built
 from dlvr_plugin.losses.matching_loss import Layers, MatchingLoss, Shift
-from dlvr_plugin.method._runtime.call_record import note_call
+from dlvr_plugin.method._runtime.calls import note_call
 from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
 from dlvr_plugin.method.paper.huber import Delta, Weight
 

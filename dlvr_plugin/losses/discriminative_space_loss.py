@@ -14,8 +14,7 @@ from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.core.versions import uncompiled
 from dlvr_plugin.losses.loss_network_file import build_loss_network
 from dlvr_plugin.losses.matching_loss import Features, MatchingLoss, Shift, checked_network
-from dlvr_plugin.method._runtime.call_record import note_call
-from dlvr_plugin.method._runtime.call_stack import warn_caller
+from dlvr_plugin.method._runtime.calls import note_call, warn_caller
 from dlvr_plugin.method._runtime.learning_t import LearningT
 from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching, total_loss

@@ -6,9 +6,8 @@ from torch import Tensor, nn
 
 from dlvr_plugin.core.declarations import check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.losses.narrow_outputs import report_narrow_output
-from dlvr_plugin.losses.target_windows import target_of
-from dlvr_plugin.method._runtime.call_record import note_call
+from dlvr_plugin.losses.targets import report_narrow_output, target_of
+from dlvr_plugin.method._runtime.calls import note_call
 from dlvr_plugin.method.paper.huber import Delta, Reduction, Weight, huber_loss
 
 

@@ -25,13 +25,13 @@ def build_loss_network(path: str | None, param_key: str | None, network_t: Mappi
     if path is None:
         arguments = dict(network_t or {})
         return _find_arch(str(arguments.pop('type', 'LossNetT')))(**arguments)
-    from dlvr_plugin.weights import checkpoint, description, state_dicts  # slow to import
+    from dlvr_plugin.weights import checkpoint
 
     content = checkpoint.read_checkpoint(path)
-    weights = _trained_in_loss(content, path) or state_dicts.weights_in(content, path, param_key)
+    weights = _trained_in_loss(content, path) or checkpoint.weights_in(content, path, param_key)
     if any(name.startswith('net_t.') for name in weights) and 'exp_avg' in weights:
         raise CheckpointError(f'{path} is a state of LearnedPerceptualLoss, whose T cannot be frozen. {_USE_NET_T}')
-    arguments = dict(network_t or (description.description_in(content, path) or {}).get('network', {}))
+    arguments = dict(network_t or (checkpoint.description_in(content, path) or {}).get('network', {}))
     name = str(arguments.pop('type', 'LossNetT'))
     arch = _find_arch(name)
     if not network_t and isinstance(arch, type) and not hasattr(arch, 'extract'):
@@ -41,8 +41,8 @@ def build_loss_network(path: str | None, param_key: str | None, network_t: Mappi
     net_t = arch(**arguments)
     weights = narrowed(weights, net_t) if is_bundled(path) else weights
     try:
-        state_dicts.check_weights(
-            weights, net_t.state_dict(), where=description.name_checkpoint(content, path), network=name
+        checkpoint.check_weights(
+            weights, net_t.state_dict(), where=checkpoint.name_checkpoint(content, path), network=name
         )
     except CheckpointError as error:
         raise CheckpointError(f"{error} Set the loss's network_t as in the run that trained T.") from None

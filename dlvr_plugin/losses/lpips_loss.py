@@ -7,7 +7,7 @@ from torch import Tensor, nn
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import LpipsNet
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, check_arguments
-from dlvr_plugin.method._runtime.call_record import note_call
+from dlvr_plugin.method._runtime.calls import note_call
 from dlvr_plugin.method.recipes.random_shift import shift_at_random
 
 
@@ -44,7 +44,7 @@ class LPIPSLoss(nn.Module):
     ) -> None:
         given = {'loss_weight': loss_weight, 'net': net, 'weights': weights, 'random_weights': random_weights}
         check_arguments(LPIPSLoss, {**given, 'random_shift': random_shift})
-        from dlvr_plugin.weights.lpips_network import load_lpips_network  # importing lpips takes a second
+        from dlvr_plugin.weights.pretrained import load_lpips_network  # importing lpips takes a second
 
         super().__init__()
         network = load_lpips_network(net, weights=weights, random_weights=random_weights)

@@ -11,8 +11,7 @@ from dlvr_plugin.core.declarations import NOT_EMPTY, NOT_NEGATIVE, POSITIVE, che
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.losses.loss_network_file import build_loss_network
-from dlvr_plugin.losses.narrow_outputs import report_narrow_output
-from dlvr_plugin.losses.target_windows import around_center, is_window_of
+from dlvr_plugin.losses.targets import around_center, is_window_of, report_narrow_output
 from dlvr_plugin.method._tensors.inputs import check_order
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching
 from dlvr_plugin.method.paper.huber import Weight

@@ -13,13 +13,11 @@ from torch import Tensor
 from dlvr_plugin.core.declarations import CHANNELS, NOT_EMPTY, NOT_NEGATIVE, POSITIVE, check_arguments, check_value
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.versions import autocast_disabled, uncompiled
-from dlvr_plugin.method._runtime.call_record import note_call
+from dlvr_plugin.method._runtime.calls import note_call
 from dlvr_plugin.method._runtime.input_monitor import InputMonitor, records_keywords
-from dlvr_plugin.method._runtime.loss_weight import LossWeight
-from dlvr_plugin.method._runtime.recipe_state import RecipeState
+from dlvr_plugin.method._runtime.recipe_state import RecipeState, name_tensor
 from dlvr_plugin.method._runtime.recomputation import compute_once
-from dlvr_plugin.method._runtime.saved_recipe import name_tensor
-from dlvr_plugin.method._runtime.scalar_loss import ScalarLoss, as_scalar_loss  # noqa: F401  stored tensors name it here
+from dlvr_plugin.method._runtime.scalar_loss import LossWeight, ScalarLoss, as_scalar_loss  # noqa: F401  stored tensors name it here
 from dlvr_plugin.method._runtime.self_training_t import BETAS, SelfTrainingT
 from dlvr_plugin.method._tensors.inputs import MIN_SIZE, Clips, accepted_channels, as_clips, check_inputs
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching
@@ -28,7 +26,7 @@ from dlvr_plugin.method.paper.joint_step import joint_step
 from dlvr_plugin.method.paper.loss_network import JointPass, LossNetwork
 from dlvr_plugin.method.plain_loss import PlainLoss
 from dlvr_plugin.method.recipes import builtin
-from dlvr_plugin.method.recipes.choice import RecipeArguments, choose_recipe
+from dlvr_plugin.method.recipes.builtin import RecipeArguments, choose_recipe
 from dlvr_plugin.method.recipes.recipe import Recipe
 from dlvr_plugin.stored.pickles import upgrade_learned_loss
 

@@ -8,10 +8,9 @@ from typing import Any
 
 import numpy as np
 
-from dlvr_plugin.metrics.flow_estimators import RAFT_WEIGHTS
 from dlvr_plugin.metrics.frames import Frame
 from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, for_basicsr, register
-from dlvr_plugin.metrics.warping_error import measure_along, warping_error, without_raft
+from dlvr_plugin.metrics.warping_error import RAFT_WEIGHTS, measure_along, warping_error, without_raft
 
 
 def flicker(previous_img: np.ndarray, img: np.ndarray, **options: Any) -> float:

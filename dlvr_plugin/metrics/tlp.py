@@ -5,8 +5,7 @@ from typing import Any
 import numpy as np
 
 from dlvr_plugin.metrics.frames import Frame, check_images
-from dlvr_plugin.metrics.lpips_distance import LPIPS_WEIGHTS
-from dlvr_plugin.metrics.lpips_metric import LPIPS_PACKAGES, LPIPS_SETTINGS, lpips, lpips_features
+from dlvr_plugin.metrics.lpips_metric import LPIPS_PACKAGES, LPIPS_SETTINGS, LPIPS_WEIGHTS, lpips, lpips_features
 from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, for_basicsr, register
 
 

@@ -3,15 +3,24 @@
 from collections.abc import Mapping
 from typing import Annotated, Any
 
+import cv2
 import numpy as np
 
 from dlvr_plugin.core.choices import Crop, FlowNorm
 from dlvr_plugin.core.declarations import NOT_NEGATIVE
 from dlvr_plugin.metrics.frames import Frame, check_images, crop_slices, to_grey
-from dlvr_plugin.metrics.optical_flow import farneback_flow
 from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, for_basicsr, register
 
 _STRIP_ROWS = 64
+
+
+def farneback_flow(previous: np.ndarray, current: np.ndarray) -> np.ndarray:
+    """Return the flow (h, w, 2) between two grayscale uint8 frames (h, w), as float32 x and y displacements in pixels.
+
+    Source: Farneback, Two-frame motion estimation based on polynomial expansion, with the parameters of TecoGAN.
+    """
+    flow = np.empty((*current.shape, 2), np.float32)
+    return np.asarray(cv2.calcOpticalFlowFarneback(previous, current, flow, 0.5, 3, 15, 3, 5, 1.2, 0))
 
 
 def tof(

@@ -14,7 +14,7 @@ from dlvr_plugin.core.declarations import FieldsOf, NoOption
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.core.registries import MODEL_REGISTRY, register_in
 from dlvr_plugin.losses import FeatureMatching, SequenceLoss, sequence_loss
-from dlvr_plugin.models.host_models import GeneratorType
+from dlvr_plugin.models.host_contract import GeneratorType
 from dlvr_plugin.models.loss_network_model import LossNetworkModel
 from dlvr_plugin.models.loss_network_options import LossNetworkOptions
 

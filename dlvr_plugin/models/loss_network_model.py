@@ -16,7 +16,7 @@ from dlvr_plugin.losses import SequenceLoss, shift_at_random
 from dlvr_plugin.method.paper.joint_step import joint_step
 from dlvr_plugin.models.host_contract import bind_step, frames_of
 from dlvr_plugin.models.host_with_loss_network import HostWithLossNetwork
-from dlvr_plugin.models.model_windows import follow_augmentation
+from dlvr_plugin.models.windows import follow_augmentation
 
 
 class LossNetworkModel(HostWithLossNetwork):

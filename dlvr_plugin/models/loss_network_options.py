@@ -8,7 +8,7 @@ from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built, NoOption, OnResum
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.method.paper.loss_network import BNStatistics, Fake
-from dlvr_plugin.models.host_models import GeneratorType
+from dlvr_plugin.models.host_contract import GeneratorType
 
 _OTHER_STATISTICS = OnResume(
     'applied',

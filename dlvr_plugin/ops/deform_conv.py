@@ -1,4 +1,4 @@
-"""Modulated deformable convolution implemented with native PyTorch operators (grid sampling and matrix products).
+"""Deformable convolution that is fast on a CPU, and BasicSR's warning about exploding offsets.
 
 B       batch size                              C       input channels
 G       number of offset groups                 Ho, Wo  output height and width
@@ -18,15 +18,25 @@ import torch.nn.functional as F
 import torchvision
 from torch import Tensor
 
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InvalidValueError
 
+LARGE_OFFSET = 50  # pixels; BasicSR's threshold
 # Device types on which grid sampling is faster than torchvision's operator. Only CPUs have been benchmarked.
 SAMPLED_ON = frozenset({'cpu'})
-
 _CHUNK_ELEMENTS = 2**20  # sampled values in memory at a time; a chunk contains at least one group of one sample
 _OUTSIDE = 3.0  # an ``F.grid_sample`` coordinate that is outside the image for any image size
-
 Pair = tuple[int, int]
+
+
+def warn_of_large_offset(offset: float) -> None:
+    """Log BasicSR's warning if the mean absolute offset of a deformable convolution is too large or NaN."""
+    if not offset <= LARGE_OFFSET:
+        get_logger().warning(
+            f'Offset abs mean is {offset:.1f}, larger than {LARGE_OFFSET}. The alignment may have diverged. If the '
+            'offsets keep growing in training, resume from an earlier checkpoint with a lower learning rate. In '
+            'EDVRModel, train.dcn_lr_mul lowers it only for these layers.'
+        )
 
 
 def modulated_deform_conv(

@@ -87,7 +87,7 @@ def steady_step(
 def is_repeat(frame: Tensor, previous: Tensor) -> bool:
     """Return True if two frames (1, 3, h, w) differ only by incoherent noise, and not by a shift, a fade or an object.
 
-    Compressed slow motion can also pass this test, so it is not sufficient on its own (see ``tools.engine.repeats``).
+    Compressed slow motion can also pass this test, so it is not sufficient on its own (``tools.engine.strategies``).
     """
     change = frame - previous
     excess = (_gray(change.abs()) - _REPEAT_RINGING * _contrast(frame)).clamp_(min=0)

@@ -7,11 +7,10 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
-from dlvr_plugin.core.basicsr_api import get_logger, hash_source, source_of
+from dlvr_plugin.core.basicsr_api import get_logger, hash_source, keys_read_in, source_of
 from dlvr_plugin.core.registries import HAS_REGISTRIES, MODEL_REGISTRY, is_of_plugin
 from dlvr_plugin.core.stock_functions import STOCK_FUNCTIONS, stock_hash
-from dlvr_plugin.core.syntax import keys_read_in
-from dlvr_plugin.options.problems import value_at
+from dlvr_plugin.options.yaml_reader import value_at
 
 # The plugin's options for the training loop, each with the values that disable it.
 _LOOP_OPTIONS: dict[str, tuple[Any, ...]] = {

@@ -11,9 +11,8 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from dlvr_plugin.core.errors import DivergenceError, InUseError, InvalidValueError, UserError, message_of
-from dlvr_plugin.core.machine_errors import explain_machine_error
 from dlvr_plugin.core.names import shorten
-from dlvr_plugin.core.system import LESS_MEMORY, is_out_of_memory
+from dlvr_plugin.core.system import LESS_MEMORY, explain_machine_error, is_out_of_memory
 
 _PACKAGE = Path(__file__).resolve().parents[1]
 _LONGEST_MESSAGE = 300

@@ -13,10 +13,9 @@ from typing import Any
 
 from dlvr_plugin.core.declarations import OnResume
 from dlvr_plugin.core.typed_values import as_yaml, plain
-from dlvr_plugin.options.problems import KeyPath, OptionsError, Problem, dotted, format_report, value_at
 from dlvr_plugin.options.run import run_options
 from dlvr_plugin.options.sections import NOT_DECLARED, Option, Section, Variants
-from dlvr_plugin.options.yaml_reader import Document
+from dlvr_plugin.options.yaml_reader import Document, KeyPath, OptionsError, Problem, dotted, format_report, value_at
 from dlvr_plugin.weights.training_state import advise_new_run
 
 _NOT_DESCRIBED = Option()

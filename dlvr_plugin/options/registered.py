@@ -12,8 +12,7 @@ from dlvr_plugin.core.declarations import NOT_EMPTY, NOT_NEGATIVE, OnResume, Ran
 from dlvr_plugin.core.registries import ARCH_REGISTRY, LOSS_REGISTRY, METRIC_REGISTRY, REGISTRIES
 from dlvr_plugin.core.typed_values import one_of
 from dlvr_plugin.ops.muon import Muon
-from dlvr_plugin.options.declare import BUILT, section_of
-from dlvr_plugin.options.sections import Option, Section, Variants, section
+from dlvr_plugin.options.sections import BUILT, Option, Section, Variants, section, section_of
 
 OPTIMIZERS = {'Adam': Adam, 'AdamW': AdamW, 'Muon': Muon}
 

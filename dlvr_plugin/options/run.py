@@ -7,13 +7,10 @@ from typing import Annotated, Any, Literal
 from dlvr_plugin.core.choices import GeneratorType
 from dlvr_plugin.core.declarations import ANOTHER_ORDER, FREE, NOT_NEGATIVE, FolderName, OnResume, Range
 from dlvr_plugin.core.registries import MODEL_REGISTRY
-from dlvr_plugin.options.basicsr_datasets import datasets
-from dlvr_plugin.options.basicsr_models import ModelOptions, declared_of, models, options_of
-from dlvr_plugin.options.declare import COUNT, TEXT, section_of
+from dlvr_plugin.options.basicsr_classes import ModelOptions, datasets, declared_of, models, options_of
 from dlvr_plugin.options.registered import is_of_basicsr, metrics, networks, once_a_registry
-from dlvr_plugin.options.run_options import RunOptions
-from dlvr_plugin.options.sections import Option, Section, Variants, section
-from dlvr_plugin.options.validation_options import ValidationOptions
+from dlvr_plugin.options.run_options import RunOptions, ValidationOptions
+from dlvr_plugin.options.sections import COUNT, TEXT, Option, Section, Variants, section, section_of
 
 _NETWORKS = {'g': 'generator G', 'd': 'discriminator', 't': 'loss network T'}
 # Top-level keys from older option files that BasicSR no longer uses.

@@ -1,17 +1,16 @@
-"""Options of the training loop."""
+"""The options that the plugin adds to the training loop and to validation."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, fields
 from typing import Annotated, Any, Literal, get_args
 
-from dlvr_plugin.core.declarations import ANOTHER_ORDER, POSITIVE, Range, check_arguments, check_fields
+from dlvr_plugin.core.choices import DEFAULT_STEADY_STRENGTH, MissingPolicy, NanPolicy
+from dlvr_plugin.core.declarations import ANOTHER_ORDER, NOT_NEGATIVE, POSITIVE, Range, check_arguments, check_fields
 
 Amp = Literal['bf16', 'fp16']
 CompiledNetwork = Literal['net_g', 'net_t']
 MaxNorm = Annotated[float, Range(above=0)]
-
 Policy = Literal['stop', 'rollback']
-
 _OF_LOGGER = ('keep_last',)
 
 
@@ -79,3 +78,43 @@ class RunOptions:
         sections = {name: opt['logger' if name in _OF_LOGGER else 'train'] for name in cls.__annotations__}
         given = {name: section[name] for name, section in sections.items() if name in section}
         return cls(**{**given, 'divergence': DivergenceOptions(**(given.get('divergence') or {}))})
+
+
+@dataclass(frozen=True, kw_only=True)
+class ValidationOptions:
+    """Validation and test options.
+
+    Attributes:
+        skip_frames: Number of frames at the start and end of each clip that are excluded from the metrics.
+        nan: Whether a NaN metric value raises an error or excludes its frame.
+        picture_clips: Clips to show in TensorBoard; None shows one crop beside its ground truth, and [] shows nothing.
+        keep_best: Metric that selects the best checkpoint to keep, as METRIC or SET/METRIC.
+        pbar: Whether to show a progress bar.
+        steady: Flicker removal, as in ``dlvr restore --steady``: true, or a strength between 0 and 1.
+        missing: Whether a metric whose weights cannot be downloaded raises an error, or is skipped with a warning.
+        chunk_frames: Frames per chunk for whole-clip networks, which limits the memory; None restores whole clips.
+        chunk_overlap: Context frames on each side of a chunk.
+    """
+
+    skip_frames: Annotated[int, NOT_NEGATIVE] = 0
+    nan: NanPolicy = 'leave-out'
+    picture_clips: Sequence[str | int] | Literal['all'] | None = None
+    keep_best: str | None = None
+    pbar: bool = True
+    steady: bool | Annotated[float, Range(minimum=0, maximum=1)] = False
+    missing: MissingPolicy = 'error'
+    chunk_frames: Annotated[int, POSITIVE] | None = None
+    chunk_overlap: Annotated[int, NOT_NEGATIVE] = 10
+
+    def __post_init__(self) -> None:
+        check_fields(self, 'val')
+
+    @property
+    def steady_strength(self) -> float:
+        """The strength of flicker removal, or 0 if it is off."""
+        return DEFAULT_STEADY_STRENGTH if self.steady is True else float(self.steady)
+
+    @classmethod
+    def from_section(cls, section: Mapping[str, Any]) -> 'ValidationOptions':
+        """Create the options from a ``val`` section, ignoring the keys that belong to BasicSR."""
+        return cls(**{each.name: section[each.name] for each in fields(cls) if section.get(each.name) is not None})

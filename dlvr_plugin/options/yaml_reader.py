@@ -1,4 +1,4 @@
-"""A safe YAML reader that records the line number of every key.
+"""Reads an option file as plain values with line numbers, loads its imports, and reports its problems.
 
 Tags that construct Python objects are rejected. A file may contain only strings, numbers, booleans, lists and mappings.
 Anchors (``&name``), aliases (``*name``) and merge keys (``<<``) are supported.
@@ -7,17 +7,21 @@ Anchors (``&name``), aliases (``*name``) and merge keys (``<<``) are supported.
 import itertools
 import re
 import unicodedata
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 import yaml
 
+from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.filesystem.regular_files import decode_text, read_regular
 from dlvr_plugin.core.names import BACKSLASH_HINT, nearest_beside, shorten
-from dlvr_plugin.options.problems import KeyPath, OptionsError, dotted
+from dlvr_plugin.core.user_modules import UserModuleError, load_user_classes
 from dlvr_plugin.stored.options import upgrade_option_file
 
+KeyPath = tuple[str | int, ...]
+_MOST_SHOWN = 20
 _MOST_BYTES = 2**18  # the largest bundled option file has about 3,000 bytes
 _MOST_VALUES = 20_000  # keys and values after aliases are expanded; protects against files crafted to exhaust memory
 _DEEPEST = 50
@@ -29,6 +33,76 @@ _ODD_IN_VALUE = re.compile(rf'^{_ODD_SPACE}|{_ODD_SPACE}$|:{_ODD_SPACE}|{_ODD_SP
 _CORE = 'tag:yaml.org,2002:'
 _KEY_TAGS = {_CORE + name for name in ('str', 'int', 'merge')}
 _TAGS = _KEY_TAGS | {_CORE + name for name in ('null', 'bool', 'float', 'seq', 'map', 'timestamp')}
+
+
+class OptionsError(UserError, ValueError):
+    """Raised when an option file is invalid. The message lists one validation error per line.
+
+    The ``problems`` attribute contains the individual errors and their keys. It is empty if parsing the file failed.
+    """
+
+    def __init__(self, message: str, problems: Sequence['Problem'] = ()) -> None:
+        super().__init__(message)
+        self.problems = tuple(problems)
+
+
+@dataclass(frozen=True)
+class Problem:
+    """A single validation problem."""
+
+    key: KeyPath  # the offending or missing key
+    message: str  # the expected value, the actual value and the fix
+    is_missing: bool = False
+    is_harmless: bool = False  # True if the problem is only a warning
+
+
+def dotted(key: KeyPath) -> str:
+    """Format a key path in dotted notation, such as ``datasets.train.gt_size`` or ``betas[1]``."""
+    return ''.join(f'[{part}]' if isinstance(part, int) else f'.{part}' for part in key).removeprefix('.')
+
+
+def value_at(values: Any, key: KeyPath) -> Any:
+    """Return the value at a key path, or None if the key does not exist."""
+    for part in key:
+        if isinstance(values, list) and isinstance(part, int):
+            values = dict(enumerate(values))
+        values = values.get(part) if isinstance(values, dict) else None
+    return values
+
+
+def sections_in(value: Any, key: str = '') -> Iterator[tuple[str, Mapping[str, Any]]]:
+    """Recursively yield the dotted key and the contents of every section that has a ``type``."""
+    return ((dotted(path), section) for path, section in typed_sections(value, (key,) if key else ()))
+
+
+def typed_sections(value: Any, key: KeyPath = ()) -> Iterator[tuple[KeyPath, Mapping[str, Any]]]:
+    """Recursively yield the key path and the contents of every section that has a ``type``, also in lists."""
+    if isinstance(value, Mapping) and isinstance(value.get('type'), str):
+        yield key, value
+    for name, each in value.items() if isinstance(value, Mapping) else enumerate(value):
+        if isinstance(each, (Mapping, list)):
+            yield from typed_sections(each, (*key, name))
+
+
+def advise_on_missing(key: KeyPath) -> str:
+    """Return a sentence, with a leading space, on how to work without a required option, or an empty string."""
+    if len(key) != 3 or key[0] != 'datasets':
+        return ''
+    if key[1] == 'train':
+        advice = ' To generate the input from the ground truth, use type: ClipDataset with a degradation.'
+        return advice if key[2] == 'dataroot_lq' else ''
+    switch = 'set type: ClipTestDataset, remove io_backend and cache_data, and'
+    return {
+        'dataroot_gt': f' To test without ground truth, {switch} remove the metrics that require it.',
+        'dataroot_lq': f' To generate the input from the ground truth, {switch} add a degradation.',
+    }.get(str(key[2]), '')
+
+
+def format_report(title: str, lines: Sequence[str]) -> str:
+    """Format a report with one problem per line, truncated to fit on one screen."""
+    number = len(lines)
+    shown = [*lines[:_MOST_SHOWN], *([f'... and {number - _MOST_SHOWN} more.'] if number > _MOST_SHOWN else [])]
+    return '\n'.join([f'{number} problem{"s" * (number > 1)} in {title}:', *shown])
 
 
 @dataclass
@@ -208,3 +282,25 @@ def force(document: Document, entries: list[str]) -> None:
 
 def _shorten(value: Any) -> str:
     return shorten(repr(value))
+
+
+def load_classes_of(document: Document, flags: Sequence[str] = ()) -> None:
+    """Load custom classes from installed packages, from ``--import`` and from the ``imports`` option.
+
+    Modules passed with ``--import`` are also added to the ``imports`` option.
+
+    Raises:
+        UserModuleError: A module passed on the command line cannot be loaded.
+        OptionsError: A module listed in the option file cannot be loaded.
+    """
+    load_user_classes(flags)
+    named = document.value.get('imports')
+    if named is not None and not (isinstance(named, list) and all(isinstance(each, str) for each in named)):
+        return  # validation reports this later
+    for index, name in enumerate(named or ()):
+        try:
+            load_user_classes([name])
+        except UserModuleError as error:
+            raise OptionsError(f'{document.place(("imports", index))}: imports[{index}]: {error}') from error
+    if flags:
+        document.value['imports'] = list(dict.fromkeys([*flags, *(named or ())]))

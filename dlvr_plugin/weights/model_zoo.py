@@ -1,4 +1,4 @@
-"""The table of all models that can be used by name, and the resolver for arguments that accept a name or a path.
+"""The table of named models, and the handling of arguments that accept a name or a path.
 
 Importing this module does not import PyTorch.
 """
@@ -11,9 +11,10 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from dlvr_plugin.core.basicsr_api import get_logger
+from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.names import nearest
-from dlvr_plugin.core.project_root import project_root
+from dlvr_plugin.core.program import project_root
 from dlvr_plugin.stored.options import upgrade_weights_path
 
 BASICVSR = 'basicvsr-reds'
@@ -25,6 +26,22 @@ EDVR_FOLDER = Path(__file__).with_name('edvr_s')
 _T_IN_CHECKOUT = Path('dlvr_plugin/losses/bundled_t.safetensors')
 OVD_FOLDER = Path(__file__).with_name('ovd_s')
 RESTORERS_FOLDER = Path(__file__).with_name('restorers')
+# ``network_g`` of the official files whose weights do not determine it.
+_NETWORKS = {'edsr-m': {'type': 'EDSR', 'num_in_ch': 3, 'num_out_ch': 3, 'num_feat': 64, 'num_block': 16, 'upscale': 4}}
+
+
+def is_onnx(path: str | Path) -> bool:
+    """Return True if the file extension indicates an ONNX model."""
+    return Path(path).suffix.lower() == '.onnx'
+
+
+def reject_onnx(path: Path) -> None:
+    """Raise CheckpointError if a file that must contain PyTorch weights is an ONNX model."""
+    if is_onnx(path):
+        raise CheckpointError(
+            f'{path} is an ONNX model, which only dlvr restore --model can run. PyTorch weights are required here. '
+            'Pass the original .pth or .safetensors file, which is usually published with it.'
+        )
 
 
 class BundledModel(NamedTuple):
@@ -190,8 +207,6 @@ NAMED_MODELS = {
         sha256='3d2a1287666aa71752ebaedc06999212886ef476f77d691a1b0006107088e714',
     ),
 }
-# ``network_g`` of the official files whose weights do not determine it.
-_NETWORKS = {'edsr-m': {'type': 'EDSR', 'num_in_ch': 3, 'num_out_ch': 3, 'num_feat': 64, 'num_block': 16, 'upscale': 4}}
 MODELS: Mapping[str, BundledModel | NamedModel] = ChainMap[str, Any](NAMED_MODELS, _BUNDLED_MODELS)
 """All models by name, in the order that ``dlvr models`` lists them."""
 FINETUNED_MODELS = {name: model.purpose for name, model in _BUNDLED_MODELS.items() if model.base == BASICVSR}

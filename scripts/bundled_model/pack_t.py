@@ -16,8 +16,7 @@ from torch import Tensor
 
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.filesystem.outputs import write_outputs
-from dlvr_plugin.weights.checkpoint import read_weights
-from dlvr_plugin.weights.description import DESCRIPTION, describe_network
+from dlvr_plugin.weights.checkpoint import DESCRIPTION, describe_network, read_weights
 
 _FACTORS = {'extractor.3.norm.weight': 3 / 8, 'extractor.3.norm.bias': 3 / 8, 'classifier.1.weight': 8 / 3}
 

@@ -17,8 +17,7 @@ from safetensors.torch import save
 
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.filesystem.outputs import write_outputs
-from dlvr_plugin.weights.checkpoint import read_weights
-from dlvr_plugin.weights.description import DESCRIPTION, describe_network
+from dlvr_plugin.weights.checkpoint import DESCRIPTION, describe_network, read_weights
 from dlvr_plugin.weights.model_zoo import BASE, BASICVSR, FINETUNED_MODELS, fetch_model
 
 sys.path.append(str(Path(__file__).parents[1] / 'benchmarks' / 'quality'))

@@ -4,8 +4,8 @@ import pytest
 import torch
 import torch.nn.functional as F
 
-from dlvr_plugin.archs import filter_adaptive_conv as module
-from dlvr_plugin.archs.filter_adaptive_conv import filter_adaptive_conv
+from dlvr_plugin.archs import stfan_arch as module
+from dlvr_plugin.archs.stfan_arch import filter_adaptive_conv
 from dlvr_plugin.core.errors import InvalidValueError
 
 

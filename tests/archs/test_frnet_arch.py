@@ -5,7 +5,7 @@ import torch
 import torch.nn.functional as F
 
 from dlvr_plugin.archs import FRNet
-from dlvr_plugin.archs.upsampling import TopLeftBicubic, top_left_bilinear
+from dlvr_plugin.archs.layers import TopLeftBicubic, top_left_bilinear
 from dlvr_plugin.core.errors import InvalidValueError
 from tests.archs.fingerprints import assert_fingerprint, frames, with_formula_weights
 

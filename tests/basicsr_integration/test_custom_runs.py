@@ -19,9 +19,9 @@ from hypothesis import strategies as st
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.core.run_resources import RUN_RESOURCES
-from dlvr_plugin.core.stop_request import StopRequest
+from dlvr_plugin.core.program import RUN_RESOURCES
 from dlvr_plugin.core.user_modules import load_user_classes
+from dlvr_plugin.core.workers import StopRequest
 from dlvr_plugin.runs.evaluation.own_loops import _schedules_kept
 from tests.basicsr_integration.conftest import INSTALLED
 from tests.basicsr_integration.reference_cases import SWIN
@@ -244,7 +244,7 @@ def test_run_under_nohup_ignores_a_hangup():
 
 HANGUP = """
 import os, signal, sys
-from dlvr_plugin.core.stop_request import StopRequest
+from dlvr_plugin.core.workers import StopRequest
 signal.signal(signal.SIGHUP, signal.SIG_DFL)  # the tests may run under nohup
 window, terminal = os.{kind}()
 os.dup2(terminal, {descriptor})

@@ -6,7 +6,7 @@ import re
 from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.basicsr_integration.bug_fixes import bug_fixes
 from dlvr_plugin.basicsr_integration.patch import Patch, hash_source, log_skipped
-from dlvr_plugin.core.run_resources import RUN_RESOURCES
+from dlvr_plugin.core.program import RUN_RESOURCES
 from tests.helpers import REPOSITORY
 from tests.warm_python import run_python
 

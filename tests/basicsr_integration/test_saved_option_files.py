@@ -10,7 +10,7 @@ from basicsr.models.sr_model import SRModel
 from basicsr.utils.registry import MODEL_REGISTRY
 
 from dlvr_plugin.basicsr_integration.scripts import script_run
-from dlvr_plugin.core.run_resources import RUN_RESOURCES
+from dlvr_plugin.core.program import RUN_RESOURCES
 from dlvr_plugin.options.yaml_reader import read_file
 from tests.basicsr_integration.stock_runs import image_options
 

@@ -12,7 +12,7 @@ from basicsr.data import build_dataset
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.runs.checks.loss_options import find_drowned_losses
-from dlvr_plugin.runs.evaluation.validation_metrics import load_metrics
+from dlvr_plugin.runs.evaluation.measuring import load_metrics
 from dlvr_plugin.runs.training.progress import init_wandb_logger
 from tests.helpers import REPOSITORY, read_options, tiny_options, write_options
 

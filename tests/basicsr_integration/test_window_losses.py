@@ -6,7 +6,7 @@ import pytest
 import torch
 
 from dlvr_plugin.losses import HuberLoss
-from dlvr_plugin.runs.checks.loss_fit import report_broadcasts
+from dlvr_plugin.runs.checks.batch_fit import report_broadcasts
 from tests.helpers import as_host_model, tiny_options
 
 pytestmark = pytest.mark.extended

@@ -16,8 +16,7 @@ from basicsr.utils.registry import ARCH_REGISTRY
 from safetensors.torch import load_file, save_file
 
 from dlvr_plugin.metrics import METRICS
-from dlvr_plugin.metrics.dists import dists
-from dlvr_plugin.metrics.dists_network import DistsNetwork
+from dlvr_plugin.metrics.dists import DistsNetwork, dists
 from dlvr_plugin.metrics.frames import Frame
 from tests.benchmarks.scripts import QUALITY, import_script
 from tests.conftest import make_clip

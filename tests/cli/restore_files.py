@@ -6,8 +6,7 @@ import numpy as np
 import pytest
 
 from dlvr_plugin.data.video.reader import read_frames as read_video_frames
-from dlvr_plugin.weights.checkpoint import write_checkpoint
-from dlvr_plugin.weights.description import describe_network
+from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
 from tests.tools.restoration.videos import NETWORKS, moving_images, tiny_generator
 
 

@@ -6,8 +6,7 @@ import torch
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.tools.engine.model_files import load_generator
-from dlvr_plugin.weights.checkpoint import write_checkpoint
-from dlvr_plugin.weights.description import describe_network
+from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
 from tests.tools.restoration.videos import NETWORKS, moving_images, tiny_generator
 
 

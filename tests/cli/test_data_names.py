@@ -13,8 +13,8 @@ from hypothesis import strategies as st
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data import ClipDataset, ClipTestDataset
+from dlvr_plugin.data.clips.clip_folders import find_missing
 from dlvr_plugin.data.clips.clip_reader import ClipReader
-from dlvr_plugin.data.clips.frame_numbers import find_missing
 from dlvr_plugin.data.preparation.items import safe_name
 from dlvr_plugin.tools.restoration.discovery import find_sources
 from tests.cli.datasets import check, dataset_options, prepare

@@ -9,7 +9,7 @@ import pytest
 from basicsr.metrics import calculate_psnr
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.tools.scoring.evaluated_clips import open_all
+from dlvr_plugin.tools.scoring.compared_clips import open_all
 from dlvr_plugin.tools.scoring.evaluation_file import read_evaluation
 from tests.conftest import make_clip
 from tests.data.video.field_videos import FILM, FLAGGED, LOSSLESS, NTSC, weave, write

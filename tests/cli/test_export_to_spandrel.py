@@ -5,8 +5,7 @@ import torch
 from basicsr.archs import build_network
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.weights.checkpoint import write_checkpoint
-from dlvr_plugin.weights.description import describe_network
+from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
 
 spandrel = pytest.importorskip('spandrel')
 

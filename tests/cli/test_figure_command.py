@@ -9,7 +9,7 @@ from torch.utils.tensorboard import SummaryWriter
 
 from dlvr_plugin.cli import figure, figure_frames
 from dlvr_plugin.cli.main import parse
-from dlvr_plugin.cli.resolve import parse_results
+from dlvr_plugin.tools.scoring.evaluation_file import parse_results
 from tests.command_line import dlvr
 from tests.conftest import make_clip
 from tests.tools.report.small_evaluations import edited, hash_clip

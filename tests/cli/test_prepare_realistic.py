@@ -8,7 +8,7 @@ import pytest
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.data.clips.clip_store import ClipStore
-from dlvr_plugin.data.realistic import section_reading
+from dlvr_plugin.data.realistic import presets
 
 REALISTIC = ['--degradation', 'realistic']
 
@@ -60,7 +60,7 @@ def test_degradation_options_file_overrides_preset(clip_root):
     arguments = ('--preset', 'dvd', '--scale', 2, '--degradation-options', file)
     assert prepare(clip_root / 'GT', clip_root / 'gt.lmdb', *REALISTIC, *arguments) == 0
     degradation = recorded(clip_root / 'gt_realisticx2.lmdb')['degradation']
-    expected = section_reading.read_options(
+    expected = presets.read_options(
         {'preset': 'dvd', 'first': {'noise': None}, 'last': {'video': {'probability': 0.25}}}, 'expected'
     )
     assert degradation['scale'] == 2

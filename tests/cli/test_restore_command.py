@@ -16,11 +16,10 @@ import torch
 from spandrel.architectures.SPAN import SPAN
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.data.clips.png_metadata import read_profile, to_srgb, write_png
+from dlvr_plugin.data.clips.images import read_profile, to_srgb, write_png
 from dlvr_plugin.data.video.reader import read_frames as read_video_frames
 from dlvr_plugin.tools.engine.engine import Engine, to_image
-from dlvr_plugin.weights.checkpoint import write_checkpoint
-from dlvr_plugin.weights.description import describe_network
+from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
 from tests.cli.restore_files import (
     assert_same_results,
     assert_same_video,

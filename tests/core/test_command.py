@@ -24,7 +24,7 @@ from dlvr_plugin.core.errors import (
 )
 from dlvr_plugin.core.log import set_up_log
 from dlvr_plugin.core.names import nearest_beside
-from dlvr_plugin.core.project_root import project_root
+from dlvr_plugin.core.program import project_root
 from tests.helpers import REPOSITORY
 
 

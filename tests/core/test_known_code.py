@@ -17,7 +17,7 @@ from torch.utils.data import Dataset, Subset
 
 from dlvr_plugin.core.known_code import hash_definitions, is_known_code
 from dlvr_plugin.core.registries import REGISTRIES
-from dlvr_plugin.core.stock_definitions import STOCK_DEFINITIONS
+from dlvr_plugin.core.stock_functions import STOCK_DEFINITIONS
 
 
 class Own(nn.Module):

@@ -10,7 +10,7 @@ from dlvr_plugin.basicsr_integration.scripts import script_errors
 from dlvr_plugin.core import system
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.run_devices import gpus_of_run, requesting_gpus, resolve_devices
+from dlvr_plugin.core.system import gpus_of_run, requesting_gpus, resolve_devices
 from dlvr_plugin.core.torch_builds import Card, describe_fix
 from dlvr_plugin.options.error_context import naming_sections
 from tests.warm_python import run_python
@@ -31,7 +31,7 @@ ERRORS = {
 
 @pytest.fixture(autouse=True)
 def _no_real_cards(monkeypatch):
-    monkeypatch.setattr('dlvr_plugin.core.machine_errors.find_cards', list)
+    monkeypatch.setattr('dlvr_plugin.core.system.find_cards', list)
 
 
 @pytest.mark.parametrize(('text', 'fix'), ERRORS.items(), ids=range(len(ERRORS)))

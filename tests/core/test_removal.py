@@ -12,9 +12,8 @@ from matplotlib.figure import Figure
 from PIL import Image
 
 from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_inside
-from dlvr_plugin.core.filesystem.outputs import write_outputs
+from dlvr_plugin.core.filesystem.outputs import has_stamp, stamp, write_outputs
 from dlvr_plugin.core.filesystem.removal import remove_own
-from dlvr_plugin.core.filesystem.stamps import has_stamp, stamp
 from dlvr_plugin.weights.checkpoint import checkpoint_bytes
 from dlvr_plugin.weights.training_state import remove_old_states
 from tests.helpers import REPOSITORY

@@ -6,7 +6,7 @@ import pytest
 import torch
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.data.augmentation import ColorJitter, draw_walk, permute_channels
+from dlvr_plugin.data.transforms import ColorJitter, draw_walk, permute_channels
 
 
 def frames(height=8, width=8, seed=0):

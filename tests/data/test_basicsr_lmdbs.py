@@ -10,7 +10,7 @@ from basicsr.utils.lmdb_util import make_lmdb_from_imgs
 from dlvr_plugin.cli.data.datasets_of_files import read_datasets
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data.clips.clip_store import read_meta_info
-from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
+from dlvr_plugin.options.locations import find_existing_lmdbs
 from dlvr_plugin.runs.checks.dataset_layout import build_checked_dataset
 from tests.conftest import make_clip
 from tests.helpers import REPOSITORY

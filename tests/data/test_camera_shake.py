@@ -13,7 +13,7 @@ from dlvr_plugin.data.clips.store_writer import changed_settings
 from dlvr_plugin.data.preparation.build import describe_store
 from dlvr_plugin.data.preparation.items import Processing
 from dlvr_plugin.data.realistic import RealisticDegradation
-from dlvr_plugin.data.realistic.stored_copies import StoredCopy
+from dlvr_plugin.data.realistic.degradation import StoredCopy
 
 
 def chain(seed=0, num_frames=40, **options):

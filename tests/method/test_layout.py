@@ -7,8 +7,8 @@ from torch.utils._python_dispatch import TorchDispatchMode
 from dlvr_plugin.core import versions
 from dlvr_plugin.method._tensors import layout
 from dlvr_plugin.method.recipes.random_shift import ShiftByStep
+from dlvr_plugin.method.recipes.terms import fidelity_loss
 from dlvr_plugin.method.recipes.texture_network import TextureNetT
-from dlvr_plugin.method.recipes.texture_terms import fidelity_loss
 
 needs_meta_kernels = pytest.mark.skipif(torch.__version__ < '2.4', reason='requires the meta kernels of PyTorch 2.4')
 

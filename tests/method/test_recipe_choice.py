@@ -4,8 +4,7 @@ import pytest
 import torch.distributed.checkpoint as dcp
 
 from dlvr_plugin.archs import LossNetT
-from dlvr_plugin.method.recipes.builtin import RECIPES
-from dlvr_plugin.method.recipes.choice import RecipeArguments, choose_recipe
+from dlvr_plugin.method.recipes.builtin import RECIPES, RecipeArguments, choose_recipe
 from tests.method.calls import assert_same, pair, seeded_loss, step
 
 A, B, T, P = RECIPES

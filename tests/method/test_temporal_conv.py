@@ -2,7 +2,7 @@ import pytest
 import torch
 import torch.nn.functional as F
 
-from dlvr_plugin.method.paper.temporal_conv import TemporalConv
+from dlvr_plugin.method.paper.layers import TemporalConv
 
 
 @pytest.mark.parametrize(('num_frames', 'size'), [(1, (4, 6)), (2, (5, 7)), (5, (8, 8))])

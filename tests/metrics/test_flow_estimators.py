@@ -6,8 +6,8 @@ from torchvision.models.optical_flow import Raft_Large_Weights, raft_large
 
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
 from dlvr_plugin.metrics import warping_error
-from dlvr_plugin.metrics.flow_estimators import RaftFlow, dis_flow
 from dlvr_plugin.metrics.frames import to_grey
+from dlvr_plugin.metrics.warping_error import RaftFlow, dis_flow
 
 
 def test_dis_recovers_a_translation(moving):

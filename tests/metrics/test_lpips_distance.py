@@ -7,9 +7,9 @@ import torch
 import torchvision
 
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.metrics.lpips_distance import LPIPS_WEIGHTS, LpipsDistance
-from dlvr_plugin.metrics.weights import load_network
-from dlvr_plugin.weights.lpips_network import LPIPS_NETS
+from dlvr_plugin.metrics.lpips_metric import LPIPS_WEIGHTS, LpipsDistance
+from dlvr_plugin.metrics.spec import load_network
+from dlvr_plugin.weights.pretrained import LPIPS_NETS
 from tests.helpers import TEST_DATA, Payload, needs_data, save_backbone
 
 PUBLISHED = TEST_DATA / 'weights'

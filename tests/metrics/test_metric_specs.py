@@ -11,10 +11,10 @@ from basicsr.utils.registry import METRIC_REGISTRY
 from dlvr_plugin import metrics
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.metrics import METRICS, dists, lpips
-from dlvr_plugin.metrics.dists_network import DISTS_WEIGHTS
-from dlvr_plugin.metrics.flow_estimators import RAFT_WEIGHTS
-from dlvr_plugin.metrics.lpips_distance import LPIPS_WEIGHTS
+from dlvr_plugin.metrics.dists import DISTS_WEIGHTS
+from dlvr_plugin.metrics.lpips_metric import LPIPS_WEIGHTS
 from dlvr_plugin.metrics.spec import IMAGE_ARGUMENTS, check_metrics, register
+from dlvr_plugin.metrics.warping_error import RAFT_WEIGHTS
 from dlvr_plugin.runs.evaluation.protocol import Protocol
 from tests.helpers import REPOSITORY
 

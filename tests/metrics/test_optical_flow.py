@@ -1,7 +1,7 @@
 import cv2
 import numpy as np
 
-from dlvr_plugin.metrics.optical_flow import farneback_flow
+from dlvr_plugin.metrics.tof import farneback_flow
 
 
 def test_flow_recovers_a_translation():

@@ -5,7 +5,7 @@ import torch
 from basicsr.models import build_model
 
 from dlvr_plugin.method import reference
-from dlvr_plugin.models.host_models import find_generator_type, find_host_model
+from dlvr_plugin.models.host_contract import find_generator_type, find_host_model
 from tests.helpers import as_adversarial
 from tests.models.conftest import model_options, sample
 

@@ -6,7 +6,7 @@ import torch.nn.functional as F
 from basicsr.models import build_model
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.runs.checks.step_watch import watch_first_steps
+from dlvr_plugin.runs.checks.step_errors import watch_first_steps
 from tests.models.conftest import OPTIONS
 
 HUBER = {'type': 'HuberLoss', 'delta': 1.0}

@@ -5,7 +5,7 @@ import torch
 from basicsr.models import build_model
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.runs.checks.step_watch import watch_first_steps
+from dlvr_plugin.runs.checks.step_errors import watch_first_steps
 from dlvr_plugin.runs.training.precision import Precision
 from tests.models.conftest import sample
 from tests.models.host_classes import options_over, own_hosts  # noqa: F401

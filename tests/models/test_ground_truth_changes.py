@@ -9,8 +9,7 @@ from basicsr.models.video_recurrent_model import VideoRecurrentModel
 from basicsr.utils.registry import MODEL_REGISTRY
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.models.ground_truth_changes import follow
-from dlvr_plugin.models.windows import take_window
+from dlvr_plugin.models.windows import follow, take_window
 from tests.models.conftest import sample
 from tests.models.host_classes import options_over, own_hosts  # noqa: F401
 

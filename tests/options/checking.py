@@ -6,8 +6,7 @@ from pathlib import Path
 import torch
 
 from dlvr_plugin.basicsr_integration import apply_patches
-from dlvr_plugin.options.problems import OptionsError, dotted
-from dlvr_plugin.options.yaml_reader import Document, read_file
+from dlvr_plugin.options.yaml_reader import Document, OptionsError, dotted, read_file
 from dlvr_plugin.runs.checks.option_values import find_problems
 from dlvr_plugin.runs.pipelines.dry_run import try_run
 from tests.helpers import REPOSITORY

@@ -5,7 +5,7 @@ Each test case consists of changes to a base file, and the expected error text o
 
 import pytest
 
-from dlvr_plugin.options.problems import OptionsError
+from dlvr_plugin.options.yaml_reader import OptionsError
 from dlvr_plugin.runs.checks.option_values import check_options, find_warnings
 from tests.helpers import video_test_set
 from tests.options.examples import CLIPS, GAN, read

@@ -8,10 +8,9 @@ import torch
 
 from dlvr_plugin.core.declarations import FREE
 from dlvr_plugin.options.given_options import GivenOptions, find_differences
-from dlvr_plugin.options.problems import OptionsError
 from dlvr_plugin.options.run import run_options
 from dlvr_plugin.options.sections import Variants
-from dlvr_plugin.options.yaml_reader import Document, read_file
+from dlvr_plugin.options.yaml_reader import Document, OptionsError, read_file
 from dlvr_plugin.runs.checks.option_values import check_options
 from tests.helpers import REPOSITORY, as_in_the_paper
 

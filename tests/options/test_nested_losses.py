@@ -5,8 +5,7 @@ import yaml
 from basicsr.utils.registry import LOSS_REGISTRY
 from jsonschema import Draft202012Validator
 
-from dlvr_plugin.options.problems import OptionsError
-from dlvr_plugin.options.yaml_reader import read_text
+from dlvr_plugin.options.yaml_reader import OptionsError, read_text
 from dlvr_plugin.runs.checks.loss_options import find_drowned_losses, find_loop_arguments
 from dlvr_plugin.runs.checks.option_values import check_options, find_warnings
 from dlvr_plugin.tools.scaffold.schema_export import options_json_schema

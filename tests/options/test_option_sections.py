@@ -16,11 +16,9 @@ from basicsr.utils.registry import ARCH_REGISTRY, DATASET_REGISTRY, MODEL_REGIST
 from dlvr_plugin.core.declarations import NOT_EMPTY, FieldsOf, FolderName, NoOption, Range
 from dlvr_plugin.core.typed_values import check_type, json_schema_of, words_for
 from dlvr_plugin.ops.muon import Muon
-from dlvr_plugin.options.declare import TEXT, section_of
-from dlvr_plugin.options.problems import Problem
 from dlvr_plugin.options.registered import optimizers
-from dlvr_plugin.options.sections import Option
-from dlvr_plugin.options.yaml_reader import read_file
+from dlvr_plugin.options.sections import TEXT, Option, section_of
+from dlvr_plugin.options.yaml_reader import Problem, read_file
 from dlvr_plugin.runs.checks.option_values import find_problems
 from tests.helpers import REPOSITORY
 

@@ -3,7 +3,7 @@
 import pytest
 
 from dlvr_plugin.cli.main import main as dlvr
-from dlvr_plugin.options.output_paths import resolve_output_paths
+from dlvr_plugin.options.locations import resolve_output_paths
 from tests.helpers import as_host_model, tiny_options, write_options
 
 NAME = 'experiments/one/models/net_g_latest.pth'

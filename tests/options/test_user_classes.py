@@ -10,10 +10,9 @@ from basicsr.utils.registry import MODEL_REGISTRY
 from dlvr_plugin import train as train_command
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.user_modules import load_user_classes
-from dlvr_plugin.options.problems import dotted
+from dlvr_plugin.options.yaml_reader import dotted
 from dlvr_plugin.runs.checks.option_values import find_problems
-from dlvr_plugin.weights.checkpoint import write_checkpoint
-from dlvr_plugin.weights.description import describe_network
+from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
 from tests.cli.restore_files import read_frames, write_frames
 from tests.helpers import as_host_model, tiny_options, write_options
 from tests.own_classes import own_classes, use_own_classes  # noqa: F401

@@ -6,8 +6,7 @@ import timeit
 
 import pytest
 
-from dlvr_plugin.options.problems import OptionsError
-from dlvr_plugin.options.yaml_reader import force, read_file, read_text
+from dlvr_plugin.options.yaml_reader import OptionsError, force, read_file, read_text
 
 
 def read(text):

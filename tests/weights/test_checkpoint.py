@@ -13,13 +13,13 @@ from torch import nn
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.version import __version__
 from dlvr_plugin.weights.checkpoint import (
+    description_in,
     load_weights,
     read_checkpoint,
     read_hashed_checkpoint,
     read_weights,
     write_checkpoint,
 )
-from dlvr_plugin.weights.description import description_in
 from tests.helpers import Payload
 
 

@@ -6,7 +6,7 @@ from basicsr.archs import build_network
 
 from dlvr_plugin import load_network
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.weights.first_edvr_format import from_first_edvr
+from dlvr_plugin.weights.foreign_names import from_first_edvr
 from tests.command_line import dlvr
 from tests.helpers import legacy_bytes
 

@@ -7,7 +7,7 @@ from basicsr.models import build_model
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.weights.checkpoint import read_weights
-from dlvr_plugin.weights.mmagic_format import to_mmagic
+from dlvr_plugin.weights.foreign_names import to_mmagic
 
 NETWORK = {'type': 'RealBasicVSR', 'num_feat': 8, 'num_block': 1, 'num_cleaning_block': 1}
 BIAS = 'basicvsr.conv_last.bias'

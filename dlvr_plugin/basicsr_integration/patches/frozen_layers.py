@@ -6,7 +6,7 @@ from typing import Any
 from basicsr.models.base_model import BaseModel
 from torch import nn
 
-from dlvr_plugin.archs.memory_format import convert_to_channels_last
+from dlvr_plugin.archs.layers import convert_to_channels_last
 from dlvr_plugin.core.wrappers import Function, wrap
 from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.runs.training.freezing import freeze_generator

@@ -9,9 +9,8 @@ from basicsr.utils import dist_util
 
 from dlvr_plugin.basicsr_integration.patch import Patch
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.run_devices import gpus_of_run
-from dlvr_plugin.core.system import unused_gpu_problem
-from dlvr_plugin.runs.training import slurm
+from dlvr_plugin.core.system import gpus_of_run, unused_gpu_problem
+from dlvr_plugin.runs.training import processes
 
 
 def init_dist_pytorch(backend: str = 'nccl', **kwargs: Any) -> None:
@@ -54,18 +53,18 @@ def init_dist_slurm(backend: str = 'nccl', port: int | None = None) -> None:
     Raises:
         InvalidValueError: The process was not started by srun, the port is in use, or the tasks cannot connect.
     """
-    slurm.check_launch()
+    processes.check_launch()
     env = os.environ
     env.update(
-        MASTER_ADDR=slurm.first_address(),
-        MASTER_PORT=str(port or env.get('MASTER_PORT') or slurm.port_of_step()),
+        MASTER_ADDR=processes.first_address(),
+        MASTER_PORT=str(port or env.get('MASTER_PORT') or processes.port_of_step()),
         WORLD_SIZE=env['SLURM_NTASKS'],
         RANK=env['SLURM_PROCID'],
         # With --gpus-per-task, each task sees only its own GPU.
         LOCAL_RANK=str(int(env.get('SLURM_LOCALID', env['SLURM_PROCID'])) % max(gpus_of_run(), 1)),
     )
     rank, world_size = int(env['RANK']), int(env['WORLD_SIZE'])
-    store = slurm.join_step(env['MASTER_ADDR'], int(env['MASTER_PORT']), rank, world_size)
+    store = processes.join_step(env['MASTER_ADDR'], int(env['MASTER_PORT']), rank, world_size)
     init_dist_pytorch(backend, store=store, rank=rank, world_size=world_size)
 
 

@@ -12,8 +12,13 @@ from typing import Any
 from dlvr_plugin.core.basicsr_api import from_basicsr, get_logger
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.weights.checkpoint import read_checkpoint, write_checkpoint
-from dlvr_plugin.weights.held_losses import loss_states_of, restore_losses
-from dlvr_plugin.weights.loss_settings import keep_loss_settings, loss_settings_of, read_loss_settings
+from dlvr_plugin.weights.held_losses import (
+    keep_loss_settings,
+    loss_settings_of,
+    loss_states_of,
+    read_loss_settings,
+    restore_losses,
+)
 
 _resuming: dict[int, list[Any]] = {}  # by the id of a model that is resuming: its saved losses and their settings
 

@@ -10,9 +10,8 @@ import re
 import sys
 from typing import Any
 
-from dlvr_plugin.core.basicsr_api import source_of
+from dlvr_plugin.core.basicsr_api import source_of, without_comments
 from dlvr_plugin.core.filesystem.regular_files import read_list
-from dlvr_plugin.core.syntax import without_comments
 from dlvr_plugin.data.clips.clip_store import format_meta_line, read_meta_info
 
 # Only these modules are patched, because modules added by a fork may read other kinds of text files.

@@ -10,8 +10,7 @@ from dlvr_plugin.basicsr_integration.patch import Patch, patches
 from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.versions import autocast_disabled
 from dlvr_plugin.core.wrappers import Function
-from dlvr_plugin.ops.deform_conv import modulated_deform_conv
-from dlvr_plugin.ops.offset_warning import warn_of_large_offset
+from dlvr_plugin.ops.deform_conv import modulated_deform_conv, warn_of_large_offset
 
 DCNv2Pack = from_basicsr('archs.arch_util', 'DCNv2Pack')
 _CALLS_PER_CHECK = 100

@@ -16,12 +16,18 @@ from dlvr_plugin.basicsr_integration.patches.loss_states import additions_to_sta
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.wrappers import Function
 from dlvr_plugin.runs.checks.loaded_tensors import record_load
-from dlvr_plugin.weights.checkpoint import read_checkpoint, write_checkpoint
-from dlvr_plugin.weights.description import DESCRIPTION, describe_network, name_checkpoint
-from dlvr_plugin.weights.foreign_names import with_basicsr_names
-from dlvr_plugin.weights.mmagic_format import PARAM_KEYS
+from dlvr_plugin.weights.checkpoint import (
+    DESCRIPTION,
+    check_weights,
+    describe_network,
+    key_to_restore_with,
+    name_checkpoint,
+    read_checkpoint,
+    weights_in,
+    write_checkpoint,
+)
+from dlvr_plugin.weights.foreign_names import PARAM_KEYS, with_basicsr_names
 from dlvr_plugin.weights.model_zoo import advise_on_missing, is_model_name
-from dlvr_plugin.weights.state_dicts import check_weights, key_to_restore_with, weights_in
 from dlvr_plugin.weights.training_state import best_metrics_of
 
 

@@ -16,7 +16,7 @@ from typing import Any
 
 from dlvr_plugin.basicsr_integration.patch import replace_everywhere
 from dlvr_plugin.core.basicsr_api import from_basicsr, is_missing
-from dlvr_plugin.core.run_resources import RUN_RESOURCES
+from dlvr_plugin.core.program import RUN_RESOURCES
 from dlvr_plugin.core.wrappers import name_arguments, positional_names, with_arguments, wrap
 
 

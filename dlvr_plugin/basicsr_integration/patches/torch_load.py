@@ -10,7 +10,7 @@ import torch
 
 from dlvr_plugin.core.versions import loads_weights_only
 from dlvr_plugin.weights.checkpoint import wrap_read_errors
-from dlvr_plugin.weights.legacy_format import convert_to_zip, is_legacy
+from dlvr_plugin.weights.unpickling import convert_to_zip, is_legacy
 
 
 @functools.cache

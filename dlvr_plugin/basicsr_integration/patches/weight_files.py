@@ -14,10 +14,9 @@ from torch import nn
 from dlvr_plugin.basicsr_integration.patch import patches
 from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.wrappers import Function
-from dlvr_plugin.weights.checkpoint import read_checkpoint
+from dlvr_plugin.weights.checkpoint import check_weights, read_checkpoint, weights_in
 from dlvr_plugin.weights.foreign_names import with_basicsr_names
 from dlvr_plugin.weights.pretrained import NamedWeights, load_weights, read_file, read_published
-from dlvr_plugin.weights.state_dicts import check_weights, weights_in
 
 EDVRFeatureExtractor = from_basicsr('archs.basicvsr_arch', 'EDVRFeatureExtractor')
 DFDNet = from_basicsr('archs.dfdnet_arch', 'DFDNet')

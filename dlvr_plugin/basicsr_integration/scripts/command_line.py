@@ -15,12 +15,19 @@ import yaml
 
 from dlvr_plugin.basicsr_integration.scripts.plugin_options import uses_plugin
 from dlvr_plugin.core.requirements import explain_missing_package
-from dlvr_plugin.core.run_devices import gpus_of_run
+from dlvr_plugin.core.system import gpus_of_run
 from dlvr_plugin.options.given_options import GivenOptions
-from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
-from dlvr_plugin.options.output_paths import resolve_output_paths
-from dlvr_plugin.options.problems import KeyPath, OptionsError, value_at
-from dlvr_plugin.options.yaml_reader import Document, decode_options, force, read_file, read_text
+from dlvr_plugin.options.locations import find_existing_lmdbs, resolve_output_paths
+from dlvr_plugin.options.yaml_reader import (
+    Document,
+    KeyPath,
+    OptionsError,
+    decode_options,
+    force,
+    read_file,
+    read_text,
+    value_at,
+)
 from dlvr_plugin.runs.checks.option_values import check_options, find_problems, is_training, refuse
 
 

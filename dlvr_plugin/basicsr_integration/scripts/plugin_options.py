@@ -7,9 +7,8 @@ from typing import Any
 from dlvr_plugin.core import registries
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.options.capabilities import Capabilities
-from dlvr_plugin.options.problems import sections_in
-from dlvr_plugin.options.run_options import RunOptions
-from dlvr_plugin.options.validation_options import ValidationOptions
+from dlvr_plugin.options.run_options import RunOptions, ValidationOptions
+from dlvr_plugin.options.yaml_reader import sections_in
 
 _VALIDATION_KEYS = {each.name for each in fields(ValidationOptions)} - {'pbar'}  # BasicSR also reads pbar
 

@@ -15,7 +15,7 @@ from dlvr_plugin.core.errors import UserError, message_of, with_causes
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.names import shorten
 from dlvr_plugin.core.system import LESS_MEMORY, is_out_of_memory
-from dlvr_plugin.options.problems import OptionsError
+from dlvr_plugin.options.yaml_reader import OptionsError
 
 _DISK_FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 _LIBRARY_FOLDERS = (*map(sysconfig.get_path, ('stdlib', 'purelib', 'platlib')), '<frozen')

@@ -50,18 +50,17 @@ from dlvr_plugin.core.basicsr_api import get_logger, hash_source, source_of
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.log import open_script_log
-from dlvr_plugin.core.run_devices import check_devices, describe_devices, requesting_gpus, resolve_devices
-from dlvr_plugin.core.run_resources import RUN_RESOURCES, close_with_caller
+from dlvr_plugin.core.program import RUN_RESOURCES, close_with_caller
 from dlvr_plugin.core.stock_functions import stock_hash
+from dlvr_plugin.core.system import check_devices, describe_devices, requesting_gpus, resolve_devices
 from dlvr_plugin.core.user_modules import load_user_classes
 from dlvr_plugin.core.wrappers import Function, wrap
-from dlvr_plugin.data.clip_frames import disable_clip_caches
+from dlvr_plugin.data.clip_test_dataset import disable_clip_caches
 from dlvr_plugin.options.arguments import check_launcher
 from dlvr_plugin.options.capabilities import Capabilities, capabilities_of, decide_capabilities
-from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
-from dlvr_plugin.options.output_paths import resolve_output_paths
-from dlvr_plugin.runs.checks.built_losses import explaining_loss_options
-from dlvr_plugin.runs.checks.loss_sections import find_loss_sections
+from dlvr_plugin.options.locations import find_existing_lmdbs, resolve_output_paths
+from dlvr_plugin.runs.checks.loss_use import find_loss_sections
+from dlvr_plugin.runs.checks.script_checks import explaining_loss_options
 from dlvr_plugin.runs.checks.stages import (
     Pairs,
     build_explained_dataset,
@@ -71,12 +70,12 @@ from dlvr_plugin.runs.checks.stages import (
     warn_of_drowned_losses,
     warn_of_wrong_arguments,
 )
+from dlvr_plugin.runs.evaluation.measuring import load_metrics
 from dlvr_plugin.runs.evaluation.validation import validate_in_place_of
-from dlvr_plugin.runs.evaluation.validation_metrics import load_metrics
-from dlvr_plugin.runs.training.determinism import chosen_algorithms
-from dlvr_plugin.runs.training.finite_tensors import FiniteTensors
 from dlvr_plugin.runs.training.freezing import finish_freezing
+from dlvr_plugin.runs.training.precision import chosen_algorithms
 from dlvr_plugin.runs.training.progress import init_wandb_logger
+from dlvr_plugin.runs.training.updates import FiniteTensors
 from dlvr_plugin.weights.held_losses import learned_losses_of
 from dlvr_plugin.weights.training_state import remove_old_states
 

@@ -62,8 +62,8 @@ def run(args: argparse.Namespace) -> int:
     """Run the checks, print the findings as a table, and return 1 if there are errors."""
     from dlvr_plugin.basicsr_integration import apply_patches
     from dlvr_plugin.cli.data.set_checks import SetChecks, check_use
-    from dlvr_plugin.data.clip_dataset_options import list_roots
-    from dlvr_plugin.data.clips.folder_contents import reject_videos
+    from dlvr_plugin.data.clip_dataset import list_roots
+    from dlvr_plugin.data.clips.clip_folders import reject_videos
 
     if args.fix and os.path.lexists(args.fix):
         raise FileExistsError(f'--fix: {args.fix} already exists. Choose a different name.')

@@ -5,11 +5,9 @@ from pathlib import Path
 from typing import Any
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.project_root import project_root
-from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
-from dlvr_plugin.options.output_paths import resolve_output_paths
-from dlvr_plugin.options.user_classes import load_classes_of
-from dlvr_plugin.options.yaml_reader import read_file
+from dlvr_plugin.core.program import project_root
+from dlvr_plugin.options.locations import find_existing_lmdbs, resolve_output_paths
+from dlvr_plugin.options.yaml_reader import load_classes_of, read_file
 from dlvr_plugin.runs.checks.option_values import check_types, is_training, refuse
 
 

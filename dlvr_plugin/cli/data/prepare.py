@@ -215,7 +215,7 @@ def run(args: argparse.Namespace) -> None:
 def _find_skipped(args: argparse.Namespace) -> dict[Path, list[Path]]:
     """Return the outputs of ``dlvr restore`` in each source. An output with a partner in the other source is used."""
     from dlvr_plugin.data.clips.clip_folders import list_visible
-    from dlvr_plugin.data.clips.own_outputs import skip_restored
+    from dlvr_plugin.data.clips.provenance import skip_restored
 
     roots, paired = [root for root in (args.source, args.lq_source) if root], set[str]()
     if args.lq_source and args.lq_source != args.source and all(root.is_dir() for root in roots):
@@ -267,7 +267,7 @@ def _require(*sources: Path | None) -> None:
 def _check_settings(job: _Job) -> None:
     """Raise FileExistsError if a complete dataset has other settings. A moved source is compared later, by content."""
     from dlvr_plugin.core.typed_values import as_yaml
-    from dlvr_plugin.data.clips.dataset_origin import SOURCE_FILES, locate, read_description
+    from dlvr_plugin.data.clips.provenance import SOURCE_FILES, locate, read_description
     from dlvr_plugin.data.clips.store_writer import changed_settings, check_replaceable
     from dlvr_plugin.data.preparation.build import describe_store
 
@@ -379,7 +379,7 @@ def _realistic_jobs(args: argparse.Namespace) -> list[_Job]:
 
     The jobs use the prepared ground-truth dataset as input, so they must run after it has been written.
     """
-    from dlvr_plugin.data.realistic.stored_copies import StoredCopy
+    from dlvr_plugin.data.realistic.degradation import StoredCopy
 
     check_least(args, 1, 'copies')
     copies = args.copies or 1

@@ -59,8 +59,8 @@ def add_parser(commands: Any) -> None:
 def run(args: argparse.Namespace) -> None:
     """Render a grid of training samples and save it as a PNG file."""
     from dlvr_plugin.core.filesystem.outputs import check_outside, write_outputs
-    from dlvr_plugin.data.clip_dataset_options import list_roots
-    from dlvr_plugin.data.clips.folder_contents import reject_videos
+    from dlvr_plugin.data.clip_dataset import list_roots
+    from dlvr_plugin.data.clips.clip_folders import reject_videos
     from dlvr_plugin.data.clips.images import image_bytes
     from dlvr_plugin.data.clips.store_writer import read_warnings
     from dlvr_plugin.tools.report.contact_sheet import draw_contact_sheet

@@ -8,8 +8,7 @@ from typing import TYPE_CHECKING, Any
 from dlvr_plugin.core.user_modules import add_import_flag
 
 if TYPE_CHECKING:
-    from dlvr_plugin.options.problems import OptionsError
-    from dlvr_plugin.options.yaml_reader import Document
+    from dlvr_plugin.options.yaml_reader import Document, OptionsError
 
 
 def add_parser(commands: Any) -> None:
@@ -36,12 +35,10 @@ def run(args: argparse.Namespace) -> int:
     """Check each file and print its problems. Return 1 if there are any problems, and 0 otherwise."""
     from dlvr_plugin.basicsr_integration import apply_patches
     from dlvr_plugin.basicsr_integration.patches import speedups
-    from dlvr_plugin.core.project_root import project_root
+    from dlvr_plugin.core.program import project_root
     from dlvr_plugin.core.system import count_usable_gpus, unused_gpu_problem
-    from dlvr_plugin.options.output_paths import resolve_output_paths
-    from dlvr_plugin.options.problems import OptionsError
-    from dlvr_plugin.options.user_classes import load_classes_of
-    from dlvr_plugin.options.yaml_reader import force, read_file
+    from dlvr_plugin.options.locations import resolve_output_paths
+    from dlvr_plugin.options.yaml_reader import OptionsError, force, load_classes_of, read_file
     from dlvr_plugin.runs.checks.option_values import check_options, find_warnings, is_training
 
     apply_patches()
@@ -79,7 +76,7 @@ def _dry_run_errors(document: 'Document', root: Path, warnings: list[str]) -> li
     the dry run is repeated without the weights so that it does not mask other errors.
     """
     from dlvr_plugin.options.capabilities import decide_capabilities
-    from dlvr_plugin.options.problems import OptionsError
+    from dlvr_plugin.options.yaml_reader import OptionsError
     from dlvr_plugin.runs.checks.option_values import is_training
     from dlvr_plugin.runs.pipelines.dry_run import find_start_warnings
 

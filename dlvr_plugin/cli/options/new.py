@@ -107,11 +107,10 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.basicsr_integration.patches import speedups
     from dlvr_plugin.core.filesystem.files import free_name, write_atomic
     from dlvr_plugin.core.filesystem.outputs import check_output
-    from dlvr_plugin.core.project_root import project_root
-    from dlvr_plugin.data.clips.folder_contents import reject_videos
+    from dlvr_plugin.core.program import project_root
+    from dlvr_plugin.data.clips.clip_folders import reject_videos
     from dlvr_plugin.tools.scaffold.dataset_sections import Clips
-    from dlvr_plugin.tools.scaffold.next_steps import list_commands
-    from dlvr_plugin.tools.scaffold.option_files import check_new, make_texts, write_texts
+    from dlvr_plugin.tools.scaffold.option_files import check_new, list_commands, make_texts, write_texts
     from dlvr_plugin.tools.scaffold.schema_export import is_json_schema, write_json_schema
     from dlvr_plugin.tools.scaffold.time_budget import fit_hours
 
@@ -159,7 +158,7 @@ def run(args: argparse.Namespace) -> None:
 def suggest_command(gt: Path, lq: Path | None) -> str:
     """Return the command that generates option files for prepared datasets. Raise UserError if it would fail."""
     from dlvr_plugin.core.filesystem.files import free_name
-    from dlvr_plugin.data.clips.dataset_origin import check_ground_truth
+    from dlvr_plugin.data.clips.provenance import check_ground_truth
     from dlvr_plugin.tools.scaffold.dataset_sections import Clips
     from dlvr_plugin.tools.scaffold.option_files import make_texts
 
@@ -256,9 +255,8 @@ def _check_flags(args: argparse.Namespace) -> None:
 
 def _prepare_data(clips: 'Clips', scale: int) -> None:
     """Log the source of the low-quality frames, report unsuitable or stale data, and save the validation frames."""
-    from dlvr_plugin.data.clips.clip_store import ClipStore
-    from dlvr_plugin.data.clips.dataset_origin import check_ground_truth
-    from dlvr_plugin.data.clips.unrelated_frames import describe_unrelated
+    from dlvr_plugin.data.clips.clip_store import ClipStore, describe_unrelated
+    from dlvr_plugin.data.clips.provenance import check_ground_truth
     from dlvr_plugin.tools.scaffold.dataset_sections import store_validation
 
     store = ClipStore(clips.gt)
@@ -280,13 +278,12 @@ def _prepare_data(clips: 'Clips', scale: int) -> None:
 
 def _finetune(args: argparse.Namespace, clips: 'Clips') -> 'tuple[dict[Path, str], nn.Module]':
     """Return the fine-tuning files as ``{path: content}`` and the starting model. Warn about harmful settings."""
-    from dlvr_plugin.core.project_root import project_root
+    from dlvr_plugin.core.program import project_root
     from dlvr_plugin.options.yaml_reader import read_text
     from dlvr_plugin.runs.inference.loading import check_kind
     from dlvr_plugin.tools.engine.bundled_models import find_model
     from dlvr_plugin.tools.engine.model_files import load_model
-    from dlvr_plugin.tools.scaffold.advice import find_risks, known_degradation
-    from dlvr_plugin.tools.scaffold.finetune_files import make_finetuning
+    from dlvr_plugin.tools.scaffold.finetune_files import find_risks, known_degradation, make_finetuning
     from dlvr_plugin.tools.scaffold.option_files import check_new
     from dlvr_plugin.tools.scaffold.time_budget import fit_length
 

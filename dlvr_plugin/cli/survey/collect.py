@@ -26,7 +26,7 @@ def add_parser(commands: Any) -> None:
 def run(args: argparse.Namespace) -> int:
     """Merge the answer files and log the outcome for each. Return 1 if any file was rejected."""
     from dlvr_plugin.tools.survey.answers import AnswerStore
-    from dlvr_plugin.tools.survey.static_pages import collect_files
+    from dlvr_plugin.tools.survey.pages import collect_files
 
     store = AnswerStore(args.study)
     collected = collect_files(store, _list_files(args.files))
@@ -49,7 +49,7 @@ def run(args: argparse.Namespace) -> int:
 
 def _list_files(paths: list[Path]) -> Iterator[Path]:
     """Yield the given files, and the possible answer files in folders. Browsers and mail programs alter extensions."""
-    from dlvr_plugin.data.clips.folder_contents import list_below, walk_sources
+    from dlvr_plugin.data.clips.clip_folders import list_below, walk_sources
 
     for path in paths:
         if not path.is_dir():

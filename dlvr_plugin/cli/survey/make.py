@@ -160,7 +160,7 @@ def describe_numbers(study: 'Study', half_width: float) -> list[str]:
 
     The required sample size is the number of answers needed for a confidence interval of +/- ``half_width``.
     """
-    from dlvr_plugin.tools.survey.preference import answers_needed, widest_half
+    from dlvr_plugin.tools.survey.tally import answers_needed, widest_half
 
     def describe(count: int) -> str:
         verdict = 'enough' if count >= needed else 'too few'

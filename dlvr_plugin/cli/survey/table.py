@@ -26,8 +26,7 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.core.filesystem.outputs import write_outputs
     from dlvr_plugin.tools.report.figure_style import save_figure
     from dlvr_plugin.tools.survey.answers import AnswerStore
-    from dlvr_plugin.tools.survey.preference_figure import draw_preferences
-    from dlvr_plugin.tools.survey.tables import format_csv, format_results
+    from dlvr_plugin.tools.survey.tables import draw_preferences, format_csv, format_results
     from dlvr_plugin.tools.survey.tally import count_answers
 
     store = AnswerStore(args.study)

@@ -51,8 +51,8 @@ def add_parser(commands: Any) -> None:
 
 def run(args: argparse.Namespace) -> None:
     """Plot the figures and save them."""
-    from dlvr_plugin.cli.sweep.arguments import check_case, find_sweep
     from dlvr_plugin.tools.report.figure_style import save_figure
+    from dlvr_plugin.tools.sweep.sweep_folder import check_case, find_sweep
 
     check_smooth(args)
     check_least(args, 1, 'dpi')

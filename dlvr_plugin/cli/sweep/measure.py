@@ -30,11 +30,10 @@ def run(args: argparse.Namespace) -> None:
 
 
 def _test(option_file: Path) -> None:
-    from dlvr_plugin.core.project_root import project_root
-    from dlvr_plugin.core.run_resources import RUN_RESOURCES
+    from dlvr_plugin.core.program import RUN_RESOURCES, project_root
     from dlvr_plugin.runs.pipelines.parse import parse_options, process_group
     from dlvr_plugin.runs.pipelines.test_run import test
-    from dlvr_plugin.tools.scoring.next_command import suggest_evaluation
+    from dlvr_plugin.tools.scoring.evaluation_run import suggest_evaluation
 
     with process_group(), RUN_RESOURCES:
         opt, args = parse_options(project_root(), is_train=False, argv=['-opt', str(option_file)])

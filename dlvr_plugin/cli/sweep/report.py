@@ -24,9 +24,8 @@ def add_parser(commands: Any) -> None:
 
 def run(args: argparse.Namespace) -> None:
     """Write the report."""
-    from dlvr_plugin.cli.sweep.arguments import find_sweep
-    from dlvr_plugin.tools.sweep.combined import combine
-    from dlvr_plugin.tools.sweep.results import read_results
+    from dlvr_plugin.tools.sweep.results import combine, read_results
+    from dlvr_plugin.tools.sweep.sweep_folder import find_sweep
 
     sweep = find_sweep(args.sweep)
     seed = sweep.seeds[0] if args.seed is None else args.seed

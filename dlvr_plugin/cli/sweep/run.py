@@ -74,20 +74,17 @@ def run(args: argparse.Namespace) -> int:
     """Validate the sweep file and execute the unfinished runs. Return 1 if any run failed, and 0 otherwise."""
     from dlvr_plugin.basicsr_integration import apply_patches
     from dlvr_plugin.basicsr_integration.patches import speedups
-    from dlvr_plugin.cli.sweep.arguments import find_sweep
     from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_inside
-    from dlvr_plugin.core.project_root import project_root
+    from dlvr_plugin.core.program import project_root
     from dlvr_plugin.tools.sweep.cases import make_plan
     from dlvr_plugin.tools.sweep.check_plan import check_plan
     from dlvr_plugin.tools.sweep.cluster import ClusterJobs
     from dlvr_plugin.tools.sweep.live_table import LiveTable
     from dlvr_plugin.tools.sweep.recorded_runs import join_recorded
-    from dlvr_plugin.tools.sweep.run_process import RunProcess
     from dlvr_plugin.tools.sweep.run_state import review_scores, write_option_file
-    from dlvr_plugin.tools.sweep.scheduler import Scheduler
-    from dlvr_plugin.tools.sweep.shared_machine import find_gpus, slot_environment
+    from dlvr_plugin.tools.sweep.scheduler import RunProcess, Scheduler, find_gpus, slot_environment
     from dlvr_plugin.tools.sweep.sweep_file import read_sweep_file
-    from dlvr_plugin.tools.sweep.sweep_folder import write_sweep
+    from dlvr_plugin.tools.sweep.sweep_folder import find_sweep, write_sweep
 
     if args.cluster == 'slurm' and args.gpus is not None:
         raise InvalidValueError(
@@ -152,7 +149,7 @@ def _choose(plan: 'Plan', names: Sequence[str] | None) -> 'list[tuple[Case, Run]
 
 
 def _reuse(sweep: 'Sweep', runs: 'Sequence[tuple[Case, Run]]', others: 'Sequence[Sweep]') -> None:
-    from dlvr_plugin.tools.sweep.reuse import find_reusable, reuse
+    from dlvr_plugin.tools.sweep.recorded_runs import find_reusable, reuse
 
     chosen = {run.name for _, run in runs}
     used = set()
@@ -168,7 +165,7 @@ def _reuse(sweep: 'Sweep', runs: 'Sequence[tuple[Case, Run]]', others: 'Sequence
 
 def _show_plan(sweep: 'Sweep', runs: 'Sequence[tuple[Case, Run]]', others: 'Sequence[Sweep]') -> None:
     from dlvr_plugin.tools.report.text_table import format_table
-    from dlvr_plugin.tools.sweep.reuse import find_reusable
+    from dlvr_plugin.tools.sweep.recorded_runs import find_reusable
     from dlvr_plugin.tools.sweep.run_state import next_step
 
     rows, iterations = [], 0
@@ -193,7 +190,7 @@ def _show_plan(sweep: 'Sweep', runs: 'Sequence[tuple[Case, Run]]', others: 'Sequ
 
 
 def _report_outcome(sweep: 'Sweep', statuses: 'Sequence[RunStatus]') -> int:
-    from dlvr_plugin.tools.sweep.run_log import last_error
+    from dlvr_plugin.tools.sweep.live_table import last_error
 
     failed = [status for status in statuses if status.state == 'failed']
     for status in failed:

@@ -48,9 +48,9 @@ def add_parser(commands: Any) -> None:
 
 def run(args: argparse.Namespace) -> None:
     """Print the table in the requested format, and save it if ``--out`` is given."""
-    from dlvr_plugin.cli.sweep.arguments import check_case, find_sweep
     from dlvr_plugin.core.filesystem.outputs import write_outputs
     from dlvr_plugin.tools.sweep.results import different_versions, read_results
+    from dlvr_plugin.tools.sweep.sweep_folder import check_case, find_sweep
     from dlvr_plugin.tools.sweep.tables import collect_table, format_sweep
 
     if args.format == 'all' and not args.out:

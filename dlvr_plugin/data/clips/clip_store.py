@@ -5,9 +5,11 @@ import os
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from itertools import pairwise
 from pathlib import Path
 from weakref import WeakSet
 
+import cv2
 import numpy as np
 
 from dlvr_plugin.core.choices import VIDEO_SUFFIXES
@@ -26,13 +28,14 @@ from dlvr_plugin.data.clips.clip_folders import (
     IMAGE_SUFFIXES,
     FlatFolderError,
     common_suffix,
+    describe_invalid_root,
     find_clip_folders,
     find_images,
+    find_missing,
     frame_order,
     log_once,
+    reject_videos,
 )
-from dlvr_plugin.data.clips.folder_contents import describe_invalid_root, reject_videos
-from dlvr_plugin.data.clips.frame_numbers import find_missing
 from dlvr_plugin.data.clips.images import Channels, decode_frame, read_channels
 from dlvr_plugin.data.clips.lmdb_records import (
     LmdbFile,
@@ -51,6 +54,8 @@ _LMDB_META_LINE = re.compile(  # the whitespace in a key is significant
     r'\s*(?P<key>.+)\.(?P<suffix>\w+)\s+\((?P<height>\d+)\s*,\s*(?P<width>\d+)(\s*,\s*\d+)?\)\s+\d+'
     r'(\s+(?P<checksum>[0-9a-f]{8}))?\s*'
 )
+_NUM_FRAMES = 6
+_LEAST_CORRELATION = 0.4  # of the thumbnails of consecutive frames
 
 
 @dataclass(frozen=True)
@@ -436,3 +441,20 @@ def check_pair(gt_store: ClipStore, lq_store: ClipStore, name: str) -> None:
                     f'Clip {name} has {len(lq_names)} frames in {lq_store.root}, and {len(gt_names)} in '
                     f'{gt_store.root}. Frame {name}/{frame} is missing from {store.root}.'
                 )
+
+
+def describe_unrelated(store: ClipStore, clip: Clip) -> str | None:
+    """Return a warning message if the first frames of a clip look like unrelated images, or None otherwise."""
+    try:
+        frames = [store.read(clip, index) for index in range(min(len(clip.frames), _NUM_FRAMES))]
+    except DataError:  # reported by the code that reads all frames
+        return None
+    thumbnails = [cv2.resize(each, (8, 8), interpolation=cv2.INTER_AREA).mean(2).ravel() for each in frames]
+    correlations = [np.corrcoef(a, b)[0, 1] for a, b in pairwise(thumbnails) if min(a.std(), b.std()) > 2]
+    is_one_size = len({each.shape for each in frames}) == 1
+    if is_one_size and (len(correlations) < 3 or np.median(correlations) >= _LEAST_CORRELATION):
+        return None
+    return (
+        'seems to contain unrelated images, but is used as a video. To use them as single images, pass the folder that '
+        'directly contains them.'
+    )

@@ -1,25 +1,26 @@
-"""Utilities for decoding, writing and labeling images. Images are (h, w, 3), BGR, uint8 unless stated otherwise."""
+"""Decodes, writes and labels images, and reads their metadata. Images are (h, w, 3), BGR, uint8 by default."""
 
+import io
 import struct
 import zlib
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import lru_cache
 from pathlib import Path
-from typing import BinaryIO, Literal, NamedTuple
+from typing import Any, BinaryIO, Literal, NamedTuple
 
 import cv2
 import numpy as np
-from PIL import Image
+from PIL import Image, ImageCms
 from PIL.PngImagePlugin import PngImageFile
 from PIL.TiffImagePlugin import TiffImageFile
 
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.files import write_atomic
+from dlvr_plugin.core.filesystem.outputs import PNG_HEADER_END, png_chunk, stamp
 from dlvr_plugin.core.filesystem.regular_files import open_regular
-from dlvr_plugin.core.filesystem.stamps import stamp
 
 DecodeFlag = Literal['color', 'grayscale', 'unchanged', 'any_depth']
-
 _FLAGS = {
     'color': cv2.IMREAD_COLOR,
     'grayscale': cv2.IMREAD_GRAYSCALE,
@@ -35,6 +36,9 @@ _ORIENTATION, _TURNED = 0x0112, range(5, 9)  # the EXIF tag, and its values that
 _LONGEST_END = 2**16 + 2**12  # the bytes at the end of a PNG that are searched: EXIF data and some text
 _GAP, _PAPER, _INK = 6, 255, (40, 40, 40)
 LABEL_HEIGHT = 20  # in pixels, for text that is legible at 100% zoom
+_SPACE = slice(16, 20)  # the color space field in an ICC profile header
+_SOFTWARE = 'Software'
+_ROUNDING = 1  # the tolerance between different sRGB profiles, in 8-bit levels
 
 
 def decode_image(content: bytes | memoryview, source: str, *, flag: DecodeFlag = 'color') -> np.ndarray:
@@ -246,3 +250,60 @@ def line_up(images: Sequence[np.ndarray]) -> np.ndarray:
     """Place uint8 images (h, w, 3) of equal height side by side."""
     gap = np.full((images[0].shape[0], _GAP, 3), _PAPER, np.uint8)
     return np.hstack([part for image in images for part in (image, gap)][:-1])
+
+
+def read_profile(path: Path) -> bytes | None:
+    """Return the ICC profile of an image file, or None if it has no RGB profile."""
+    profile: bytes | None = _read_info(path, 'icc_profile')
+    return profile if profile and profile[_SPACE] == b'RGB ' else None
+
+
+def read_software(path: Path) -> str | None:
+    """Return the Software tag of a PNG file, or None if it has none."""
+    return found if isinstance(found := _read_info(path, _SOFTWARE), str) else None
+
+
+def _read_info(path: Path, key: str) -> Any:
+    try:
+        with Image.open(path) as image:
+            return image.info.get(key)
+    except (OSError, ValueError, SyntaxError, Image.DecompressionBombError):  # the error is reported during decoding
+        return None
+
+
+def write_png(path: Path, image: np.ndarray, *, profile: bytes | None = None, software: str = '') -> None:
+    """Write a BGR image (h, w, 3), uint8 or uint16, as a PNG file with an optional ICC profile and Software tag."""
+    content = cv2.imencode('.png', image)[1].tobytes()
+    chunks = png_chunk(b'iCCP', b'ICC profile\0\0' + zlib.compress(profile)) if profile else b''
+    if software:
+        chunks += png_chunk(b'tEXt', f'{_SOFTWARE}\0{software}'.encode('latin-1'))
+    content = content[:PNG_HEADER_END] + chunks + content[PNG_HEADER_END:]
+    write_atomic(path, stamp(content, '.png'), sync=False)
+
+
+def to_srgb(image: np.ndarray, profile: bytes | None) -> np.ndarray:
+    """Convert an RGB image (h, w, 3), uint8 or uint16, from an ICC profile to sRGB, which video players assume.
+
+    The conversion uses 8 bits per channel. The image is returned unchanged if the profile is missing, invalid or
+    equivalent to sRGB.
+    """
+    transform = _transform_of(profile) if profile else None
+    if transform is None:
+        return image
+    if image.dtype == np.uint16:
+        image = np.round(image / 257).astype(np.uint8)
+    return np.asarray(ImageCms.applyTransform(Image.fromarray(image), transform))
+
+
+@lru_cache(maxsize=4)
+def _transform_of(profile: bytes) -> ImageCms.ImageCmsTransform | None:
+    """Return the transform from an ICC profile to sRGB, or None if the profile is invalid or equivalent to sRGB."""
+    try:
+        source, target = ImageCms.ImageCmsProfile(io.BytesIO(profile)), ImageCms.createProfile('sRGB')
+        transform = ImageCms.buildTransform(source, target, 'RGB', 'RGB', ImageCms.Intent.RELATIVE_COLORIMETRIC)
+    except (ImageCms.PyCMSError, OSError):
+        return None
+    levels = np.arange(0, 256, 17, dtype=np.uint8)
+    colors = np.stack(np.meshgrid(levels, levels, levels), axis=-1).reshape(len(levels), -1, 3)
+    converted = np.asarray(ImageCms.applyTransform(Image.fromarray(colors), transform))
+    return transform if np.abs(converted.astype(int) - colors).max() > _ROUNDING else None

@@ -25,14 +25,15 @@ from dlvr_plugin.core.choices import Codec
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.files import free_name, naming, partial_path, write_atomic
 from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside
+from dlvr_plugin.core.filesystem.outputs import has_stamp
+from dlvr_plugin.core.filesystem.outputs import stamp as with_stamp
 from dlvr_plugin.core.filesystem.regular_files import read_json, read_regular
 from dlvr_plugin.core.filesystem.removal import Proof, foreign_files, is_plain_file, remove_own
-from dlvr_plugin.core.filesystem.stamps import has_stamp
-from dlvr_plugin.core.filesystem.stamps import stamp as with_stamp
 from dlvr_plugin.core.platforms import FileInUseError, rename
 from dlvr_plugin.data.clips.clip_folders import DESCRIPTION, frame_order
 from dlvr_plugin.data.clips.clip_store import Record, format_meta_line
-from dlvr_plugin.data.clips.dataset_origin import (
+from dlvr_plugin.data.clips.lmdb_records import encode_raw
+from dlvr_plugin.data.clips.provenance import (
     ANY_SCRIPT,
     GROUND_TRUTH,
     PIXELS,
@@ -41,7 +42,6 @@ from dlvr_plugin.data.clips.dataset_origin import (
     WARNINGS,
     read_description,
 )
-from dlvr_plugin.data.clips.lmdb_records import encode_raw
 from dlvr_plugin.stored.datasets import upgrade_journal
 
 CODECS: tuple[Codec, ...] = get_args(Codec)
@@ -324,7 +324,7 @@ class StoreWriter:
     def finish(self, keys: Sequence[str], origin: Mapping[str, Any] | None = None) -> None:
         """Finalize the dataset: drop frames not in ``keys``, write the meta info files, and move it to its final path.
 
-        ``origin`` is added to the description. See ``dataset_origin``.
+        ``origin`` is added to the description. See ``provenance``.
 
         Raises:
             DataError: A frame is missing.

@@ -24,7 +24,8 @@ from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.workers import load_items
 from dlvr_plugin.data.clips.clip_folders import list_folders, list_frames, list_some, log_once
 from dlvr_plugin.data.clips.clip_store import ClipStore, format_meta_line
-from dlvr_plugin.data.clips.dataset_origin import (
+from dlvr_plugin.data.clips.images import write_image
+from dlvr_plugin.data.clips.provenance import (
     ANY_SCRIPT,
     GROUND_TRUTH,
     SOURCE_FILES,
@@ -32,14 +33,12 @@ from dlvr_plugin.data.clips.dataset_origin import (
     describe_ground_truth,
     ground_truth_of,
     read_description,
+    skip_restored,
 )
-from dlvr_plugin.data.clips.images import write_image
-from dlvr_plugin.data.clips.own_outputs import skip_restored
 from dlvr_plugin.data.clips.store_writer import StoreWriter, check_replaceable, read_warnings, unfinished_settings
-from dlvr_plugin.data.preparation.frame_sources import ClipFrames
+from dlvr_plugin.data.preparation.frame_sources import ClipFrames, VideoFrames
 from dlvr_plugin.data.preparation.items import Processing, SourceEnd
 from dlvr_plugin.data.preparation.source_files import SourceFiles, compare_source
-from dlvr_plugin.data.preparation.video_source import VideoFrames
 from dlvr_plugin.stored.datasets import upgrade_unfinished
 
 

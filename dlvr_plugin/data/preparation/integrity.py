@@ -10,6 +10,7 @@ from itertools import groupby
 from pathlib import Path
 from typing import Literal, TypeVar
 
+import cv2
 import numpy as np
 from lmdb.verify import VerifyError, verify
 from PIL.PngImagePlugin import ChunkStream
@@ -21,23 +22,41 @@ from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.workers import load_items
 from dlvr_plugin.data.alignment import describe_misalignment
 from dlvr_plugin.data.clip_lists import check_listed
-from dlvr_plugin.data.clips.clip_store import ClipStore, check_pair, describe_missing, read_records
-from dlvr_plugin.data.clips.dataset_origin import compare_ground_truth, read_description
-from dlvr_plugin.data.clips.folder_contents import list_below, reject_videos
+from dlvr_plugin.data.clips.clip_folders import list_below, reject_videos
+from dlvr_plugin.data.clips.clip_store import ClipStore, check_pair, describe_missing, describe_unrelated, read_records
 from dlvr_plugin.data.clips.lmdb_records import is_raw, open_environment
-from dlvr_plugin.data.clips.own_outputs import find_restored
+from dlvr_plugin.data.clips.provenance import compare_ground_truth, find_restored, read_description
 from dlvr_plugin.data.clips.store_writer import read_warnings
-from dlvr_plugin.data.clips.unrelated_frames import describe_unrelated
-from dlvr_plugin.data.crops import check_scale
 from dlvr_plugin.data.preparation.items import safe_name
-from dlvr_plugin.data.preparation.noise_level import HIGH_NOISE, measure_noise
 from dlvr_plugin.data.preparation.source_files import compare_source
+from dlvr_plugin.data.transforms import check_scale
 from dlvr_plugin.data.video.interlacing import looks_combed
 
+HIGH_NOISE = 1.5
+"""In gray code values. Clean photographs and video frames measure 0.5 to 1.1, and COCO's photographs about 2."""
+_WINDOW = (9, 9)
+_SMOOTH = (0.3, 4.0)  # the range of band-pass energy; below it, regions are clipped or synthetic and have no noise
+_SECOND_DIFFERENCE = np.array([1, -2, 1], np.float32)
 _NUM_SAMPLES, _COMBING_FRAMES = 100, 10  # clips or frames that are examined, and frames per clip for combing
-
 Level = Literal['error', 'warning', 'note']
 _Item = TypeVar('_Item')
+
+
+def measure_noise(image: np.ndarray) -> float:
+    """Return the noise of an image (h, w, 3), BGR, uint8, in gray code values, or NaN if it has no smooth region.
+
+    The result is the median over smooth regions of the local RMS of a high-pass filter. The filter is scaled so that
+    white noise gives its standard deviation.
+
+    Source: Immerkaer, Fast Noise Variance Estimation, 1996, for the filter.
+    """
+    gray = cv2.cvtColor(image, cv2.COLOR_BGR2GRAY).astype(np.float32)
+    energy = cv2.blur((cv2.GaussianBlur(gray, (0, 0), 1.5) - cv2.GaussianBlur(gray, (0, 0), 3)) ** 2, _WINDOW)
+    is_smooth = (energy > _SMOOTH[0]) & (energy < _SMOOTH[1])
+    if not is_smooth.any():
+        return math.nan
+    variance = cv2.blur((cv2.sepFilter2D(gray, -1, _SECOND_DIFFERENCE, _SECOND_DIFFERENCE) / 6) ** 2, _WINDOW)
+    return math.sqrt(max(float(np.median(variance[is_smooth])), 0))
 
 
 @dataclass(frozen=True)

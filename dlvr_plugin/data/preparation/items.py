@@ -13,7 +13,7 @@ from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data.clips.clip_folders import list_some
 from dlvr_plugin.data.clips.store_writer import EncodedFrame, encode_frame
 from dlvr_plugin.data.degradations import Degradation, degrade_images
-from dlvr_plugin.data.realistic.stored_copies import StoredCopy
+from dlvr_plugin.data.realistic.degradation import StoredCopy
 
 SAMPLED_FRAMES = 5  # number of frames used to estimate the PNG compression ratio
 

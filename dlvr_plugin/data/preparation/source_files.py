@@ -20,8 +20,15 @@ from dlvr_plugin.data.clip_lists import choose_clips
 from dlvr_plugin.data.clips.clip_folders import list_some
 from dlvr_plugin.data.clips.clip_reader import find_clips
 from dlvr_plugin.data.clips.clip_store import ClipStore
-from dlvr_plugin.data.clips.dataset_origin import PIXELS, REBUILD, SOURCE_FILES, Doubt, locate, read_description
-from dlvr_plugin.data.clips.own_outputs import skip_restored
+from dlvr_plugin.data.clips.provenance import (
+    PIXELS,
+    REBUILD,
+    SOURCE_FILES,
+    Doubt,
+    locate,
+    read_description,
+    skip_restored,
+)
 from dlvr_plugin.data.clips.store_writer import short_digest, stamp_files
 from dlvr_plugin.data.preparation.items import safe_name
 

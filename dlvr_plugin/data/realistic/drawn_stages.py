@@ -1,12 +1,14 @@
-"""Randomly selects the stages of a degradation pipeline and samples their parameters."""
+"""Samples the parameters of each degradation stage for a clip."""
 
 import math
-from collections.abc import Iterator
-from typing import Any, TypeGuard, TypeVar
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any, Protocol, TypeGuard, TypeVar
 
-from dlvr_plugin.data.realistic.blur_kernels import KernelShape
-from dlvr_plugin.data.realistic.camera_shake import draw_shake
-from dlvr_plugin.data.realistic.drawing import Draw, Limits
+import numpy as np
+import torch
+from torch import Tensor
+
 from dlvr_plugin.data.realistic.options import (
     BlurOptions,
     LastOptions,
@@ -14,11 +16,31 @@ from dlvr_plugin.data.realistic.options import (
     OrderOptions,
     RealisticOptions,
     ResizeOptions,
+    ShakeOptions,
     VideoOptions,
 )
-from dlvr_plugin.data.realistic.stages import Blur, Jpeg, Noise, Resize, ResizeToResult, Sinc, Stage, Strengths, Video
+from dlvr_plugin.data.realistic.stages import (
+    Blur,
+    Jpeg,
+    KernelShape,
+    Noise,
+    Place,
+    Resize,
+    ResizeToResult,
+    Sinc,
+    Stage,
+    Strengths,
+    Video,
+    blur,
+)
 from dlvr_plugin.data.realistic.video_codecs import VideoCompression
 
+Limits = tuple[float, float]
+_NUM_WAVES = 2
+_MAX_TURN = math.pi / 2  # largest deviation from the main direction of a clip
+_SAMPLES_PER_PIXEL = 8
+Waves = tuple[tuple[float, float], ...]
+"""The frequency in cycles per frame and the phase of each sine wave."""
 # Maximum per-frame change of each strength in RealBasicVSR (configuration realbasicvsr_wogan).
 _SIGMA_STEP = 0.02
 _ANGLE_STEP = math.pi / 10
@@ -28,10 +50,122 @@ _CUTOFF_STEP = 0.02
 _NOISE_STEP = 0.1
 _POISSON_STEP = 0.005
 _QUALITY_STEP = 3
-
 _SMALL_KERNEL = 13  # for smaller kernels, Real-ESRGAN uses a sinc cutoff of at least 1/3 of the Nyquist frequency
-
 _Options = TypeVar('_Options')
+
+
+class RandomSource(Protocol):
+    """A random number generator, either a ``random.Random`` instance or the ``random`` module."""
+
+    def random(self) -> float:
+        """Return a random float in [0, 1)."""
+
+    def getrandbits(self, k: int, /) -> int:
+        """Return an integer with k random bits."""
+
+
+@dataclass(frozen=True)
+class Draw:
+    """Samples the random degradation parameters for one clip."""
+
+    rng: RandomSource
+    num_frames: int
+    change: float  # multiplier for the per-frame step of slowly varying strengths
+
+    def chance(self, probability: float) -> bool:
+        """Return True with the given probability."""
+        return self.rng.random() < probability
+
+    def number(self, limits: Limits) -> float:
+        """Sample a float uniformly from the given range."""
+        return limits[0] + (limits[1] - limits[0]) * self.rng.random()
+
+    def whole(self, limits: tuple[int, int], *, step: int = 1) -> int:
+        """Sample an integer uniformly from the given inclusive range, in increments of ``step``."""
+        low, high = limits
+        return low + step * int(self.rng.random() * ((high - low) // step + 1))
+
+    def kind(self, weights: Mapping[str, float]) -> Any:
+        """Randomly choose a name from a mapping of names to sampling weights.
+
+        The return type is ``Any`` so that callers can use the result as a ``Literal``.
+        """
+        left = self.rng.random() * sum(weights.values())
+        for name, weight in weights.items():
+            left -= weight
+            if left < 0:
+                return name
+        return name  # reached only through rounding errors
+
+    def seed(self) -> int:
+        """Return a random integer for seeding another random number generator."""
+        return self.rng.getrandbits(63)
+
+    def walk(self, limits: Limits, *, step: float, start: float | None = None) -> tuple[float, ...]:
+        """Sample a parameter value for each frame using a bounded random walk.
+
+        Consecutive values differ by at most ``step`` times ``self.change``. If ``start`` is None, the first value is
+        sampled uniformly from ``limits``.
+        """
+        place = self.number(limits) if start is None else start
+        reach = step * self.change
+        places = [place]
+        for _ in range(self.num_frames - 1):
+            if reach:
+                place = min(max(place + self.number((-reach, reach)), limits[0]), limits[1])
+            places.append(place)
+        return tuple(places)
+
+
+# Motion blur from camera shake.
+# The direction and the speed of the camera are smooth functions of time. Each frame is exposed along one section of the
+# resulting path, so the blur kernels of consecutive frames are similar.
+
+
+@dataclass(frozen=True, kw_only=True)
+class Shake:
+    """A degradation stage that blurs each frame along the path of the camera during its exposure."""
+
+    length: Limits
+    direction: float  # in radians
+    turn: Waves
+    speed: Waves
+    change: float  # the time between two exposures; 0 gives the same kernel for all frames
+
+    def __call__(self, frames: Tensor, place: Place) -> Tensor:
+        """Blur each frame with its own kernel."""
+        kernels = [self.kernel(place.first + index) for index in range(len(frames))]
+        return blur(frames, torch.from_numpy(np.stack(kernels)))
+
+    def path(self, frame: int) -> np.ndarray:
+        """Return equally spaced points (N, 2) on the path as (y, x). Their mean is 0, so the frame is not shifted."""
+        time, (shortest, longest) = self.change * frame, self.length
+        length = shortest + (longest - shortest) * (1 + _oscillate(self.speed, np.array(time))) / 2
+        count = math.ceil(_SAMPLES_PER_PIXEL * longest) + 1
+        angle = self.direction + _MAX_TURN * _oscillate(self.turn, time + np.linspace(-0.5, 0.5, count))
+        points = np.stack((np.sin(angle), np.cos(angle)), axis=1).cumsum(axis=0) * length / count
+        return np.asarray(points - points.mean(axis=0))
+
+    def kernel(self, frame: int) -> np.ndarray:
+        """Return the float32 blur kernel (K, K) of a frame. K is the same for all frames."""
+        # No point of a path is further from its mean than half its length.
+        reach, points = math.ceil(self.length[1] / 2) + 1, self.path(frame)
+        rows, columns = (np.maximum(1 - abs(np.arange(-reach, reach + 1) - each[:, None]), 0) for each in points.T)
+        return np.asarray(rows.T @ columns / len(points), np.float32)  # bilinear weights, summed over the points
+
+
+def draw_shake(options: ShakeOptions, draw: Draw) -> Shake:
+    """Sample the camera movement for a clip."""
+    turn, speed = (
+        tuple((draw.number(options.frequency), draw.number((0, math.tau))) for _ in range(_NUM_WAVES)) for _ in range(2)
+    )
+    direction = draw.number((0, math.tau))
+    return Shake(length=options.length, direction=direction, turn=turn, speed=speed, change=draw.change)
+
+
+def _oscillate(waves: Waves, time: np.ndarray) -> np.ndarray:
+    """Return the mean of the waves, which is in [-1, 1]."""
+    return np.asarray(np.mean([np.sin(math.tau * frequency * time + phase) for frequency, phase in waves], axis=0))
 
 
 def draw_stages(options: RealisticOptions, draw: Draw) -> tuple[Stage, ...]:

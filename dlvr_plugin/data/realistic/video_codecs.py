@@ -16,7 +16,7 @@ from torch import Tensor
 from dlvr_plugin.core.choices import RealisticCodec
 from dlvr_plugin.core.declarations import Range, check_fields
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.data.video.x264 import REPRODUCIBLE_X264
+from dlvr_plugin.data.video.reading import REPRODUCIBLE_X264
 
 if TYPE_CHECKING:
     from av import VideoCodecContext

@@ -1,4 +1,4 @@
-"""The settings that determine which frames are read from a video. This module does not import PyAV."""
+"""The settings for reading and encoding videos that are needed without PyAV."""
 
 from dataclasses import asdict, dataclass
 from typing import Any, Literal
@@ -6,6 +6,8 @@ from typing import Any, Literal
 from dlvr_plugin.core.choices import FieldMode
 
 FieldOrder = Literal['tff', 'bff', 'progressive']  # top or bottom field first, or whole frames despite any flags
+REPRODUCIBLE_X264 = {'x264-params': 'cpu-independent=1'}
+"""The x264 options for bit-exact output. Without them, the output varies between runs on CPUs with AVX-512."""
 
 
 @dataclass(frozen=True, kw_only=True)

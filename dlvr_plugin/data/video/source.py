@@ -16,13 +16,13 @@ from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import FieldMode
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import hash_file
+from dlvr_plugin.data.video.color import ToneMapper
 from dlvr_plugin.data.video.decoder import OnCut
 from dlvr_plugin.data.video.fields import looks_telecined, plan_conversion
 from dlvr_plugin.data.video.interlacing import Interlacing, contradicting_order, find_interlacing, luma_of, order_of
 from dlvr_plugin.data.video.probe import VideoInfo, probe_video, read_crop
 from dlvr_plugin.data.video.reader import DecodedFrame, count_decodable_frames, read_frame_rate, read_frames, upright
 from dlvr_plugin.data.video.reading import FieldOrder, VideoReading
-from dlvr_plugin.data.video.tonemap import ToneMapper
 
 _COMBED_FRAMES = 8  # consecutive frames with the same field order that reveal an interlaced part
 

@@ -16,7 +16,7 @@ import torch
 from torch import Tensor, nn
 
 from dlvr_plugin.core.versions import private
-from dlvr_plugin.method._runtime.call_stack import callers
+from dlvr_plugin.method._runtime.calls import callers
 from dlvr_plugin.method.paper.joint_step import with_gradient
 
 try:

@@ -1,4 +1,4 @@
-"""The return type of a loss that serves as both a pixel loss and a perceptual loss in BasicSR."""
+"""The result type and the weight attribute with which a loss fits the conventions of different trainers."""
 
 from collections.abc import Iterator
 from copy import deepcopy
@@ -50,3 +50,18 @@ def as_scalar_loss(loss: Tensor) -> Tensor:
     """Return a scalar tensor as a ``ScalarLoss``."""
     exclude_from_graphs(ScalarLoss)  # a compiled graph can fail on an input that is a subclass
     return loss.as_subclass(ScalarLoss)
+
+
+class LossWeight:
+    """The ``loss_weight`` attribute of a loss that multiplies its result by its ``scale`` attribute.
+
+    Normally, the two are the same. If the loss's ``trainer_applies_weight`` is True, the weight is only stored.
+    """
+
+    def __get__(self, loss: Any, owner: type | None = None) -> Any:
+        return self if loss is None else vars(loss).get('loss_weight', loss.scale)
+
+    def __set__(self, loss: Any, weight: Any) -> None:
+        is_for_trainer = loss.trainer_applies_weight or 'loss_weight' in vars(loss)
+        vars(loss).setdefault('scale', 1.0)
+        vars(loss)['loss_weight' if is_for_trainer else 'scale'] = weight

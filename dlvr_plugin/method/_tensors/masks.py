@@ -1,4 +1,4 @@
-"""Masks for the loss network T, which make a masked region equivalent to the outside of the frame.
+"""Masks and pixel weights, which make a masked region equivalent to the outside of the frame.
 
 A mask (B, T, 1, H, W) is 1 for pixels with data and 0 elsewhere. T's layers set masked values to zero, like the padding
 of a convolution, and exclude them from all statistics. Small holes are filled instead, because each would be a spike to
@@ -104,3 +104,28 @@ def _blurred(clip: Tensor) -> Tensor:
     for _ in range(_RADIUS):
         frames = F.conv2d(frames, box, padding=1, groups=len(box))
     return frames.view(clip.shape)
+
+
+def weighted_mean(values: Tensor, weight: Tensor) -> Tensor:
+    """Return one value per sample, whose mean is the weighted mean of all values, or 0 if all weights are 0.
+
+    Args:
+        values: Tensor (B, ...).
+        weight: Non-negative weights (B, ...), to whose shape ``values`` is broadcast.
+
+    >>> weighted_mean(torch.tensor([[1.0, 3.0], [5.0, 7.0]]), torch.tensor([[1.0, 1.0], [2.0, 0.0]]))
+    tensor([2., 5.])
+    """
+    weighted = values * normalized(weight)
+    return weighted.mean(tuple(range(1, weighted.dim())))
+
+
+def normalized(weight: Tensor, dim: int | None = None) -> Tensor:
+    """Scale non-negative weights to a mean of 1, overall or along a dimension. Weights that are all 0 stay 0."""
+    mean = weight.mean() if dim is None else weight.mean(dim, keepdim=True)
+    return weight / mean.clamp_min(torch.finfo(mean.dtype).tiny)
+
+
+def ratio(total: Tensor, count: Tensor) -> Tensor:
+    """Divide sums by their non-negative counts. Where the count is 0, the sum must be 0, and so is the result."""
+    return total / count.masked_fill(count == 0, 1)

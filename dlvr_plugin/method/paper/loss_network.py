@@ -16,9 +16,7 @@ from dlvr_plugin.core.declarations import CHANNELS, FREE, NOT_EMPTY, NOT_NEGATIV
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.method._tensors.layout import safe_layout
 from dlvr_plugin.method._tensors.masks import mask_at
-from dlvr_plugin.method.paper.plain_layers import is_plain, is_plain_conv
-from dlvr_plugin.method.paper.spatial_block import Norm, SpatialBlock, call_on_clips
-from dlvr_plugin.method.paper.temporal_conv import TemporalConv
+from dlvr_plugin.method.paper.layers import Norm, SpatialBlock, TemporalConv, call_on_clips, is_plain, is_plain_conv
 
 BNStatistics = Literal['joint', 'per_sequence']
 Fake = Literal['mixed', 'generated']

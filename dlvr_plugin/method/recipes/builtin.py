@@ -1,36 +1,35 @@
-"""The recipes that ``LearnedPerceptualLoss`` accepts by name."""
+"""The recipes that ``LearnedPerceptualLoss`` accepts by name, and the choice between them."""
 
 from dataclasses import replace
 from functools import partial
-from typing import Literal
+from typing import Literal, NamedTuple
 
 from dlvr_plugin.method.paper.loss_network import LossNetT
-from dlvr_plugin.method.recipes.antialiasing_terms import alias_penalty, coarse_error, coarse_scale, local_grid_penalty
-from dlvr_plugin.method.recipes.backbone_network import BackboneNetT
+from dlvr_plugin.method.recipes.backbone import BackboneNetT
 from dlvr_plugin.method.recipes.bundled_t import CLASSIFIER_CHANNELS, bundled_network
-from dlvr_plugin.method.recipes.excess_penalty import excess_penalty
-from dlvr_plugin.method.recipes.grid_penalty import grid_penalty
 from dlvr_plugin.method.recipes.recipe import Recipe, Term
-from dlvr_plugin.method.recipes.texture_network import TextureNetT
-from dlvr_plugin.method.recipes.texture_terms import (
+from dlvr_plugin.method.recipes.terms import (
+    alias_penalty,
+    coarse_error,
+    coarse_scale,
     detail_contrast,
+    excess_penalty,
     fidelity_loss,
     fidelity_scale,
     final_fidelity_scale,
+    grid_penalty,
+    local_grid_penalty,
 )
+from dlvr_plugin.method.recipes.texture_network import TextureNetT
 
 MATCHING_SCALE = 50.0
 """The scale of the matching losses, chosen so that ``loss_weight=1`` pairs well with an L1 loss of weight 1."""
-
 RANDOM_T_CHANNELS = (32, 64, 128, 256)
 """The channel counts of the pointwise recipe's random T. They are half the paper's, and about three times faster."""
-
 SETTINGS = {'fidelity_weight': 1.0, 'grid_weight': 10.0, 'grid_period': 4, 'alias_weight': 4.0, 'excess_weight': 0.0}
-
 FIDELITY = Term(function=fidelity_loss, weight='fidelity_weight', schedule=fidelity_scale)
 GRID = Term(function=grid_penalty, weight='grid_weight', arguments={'period': 'grid_period'})
 EXCESS = Term(function=excess_penalty, weight='excess_weight')
-
 POINTWISE = Recipe(
     name='pointwise',
     # This recipe also serves channels that are not colors, so its initial filters are not made gray.
@@ -40,7 +39,6 @@ POINTWISE = Recipe(
     matching_scale=MATCHING_SCALE,
     terms={'grid': GRID, 'excess': EXCESS},
 )
-
 TEXTURE = Recipe(
     name='texture',
     network=TextureNetT,
@@ -50,7 +48,6 @@ TEXTURE = Recipe(
     batch_scale=detail_contrast,
     terms={'fidelity': FIDELITY, 'grid': GRID, 'excess': EXCESS},
 )
-
 BACKBONE = Recipe(
     name='backbone',
     network=BackboneNetT,
@@ -61,7 +58,6 @@ BACKBONE = Recipe(
     negligible_relation=1.0,  # at this weight, it has less than 1% of the gradient
     terms={'fidelity': replace(FIDELITY, schedule=final_fidelity_scale), 'grid': GRID, 'excess': EXCESS},
 )
-
 ANTIALIASED = replace(
     BACKBONE,
     name='antialiased',
@@ -74,7 +70,6 @@ ANTIALIASED = replace(
         'excess': EXCESS,  # its weight is 0 by default
     },
 )
-
 RecipeName = Literal['antialiased', 'backbone', 'texture', 'pointwise']
 RECIPES = {recipe.name: recipe for recipe in (ANTIALIASED, BACKBONE, TEXTURE, POINTWISE)}
 
@@ -82,3 +77,34 @@ RECIPES = {recipe.name: recipe for recipe in (ANTIALIASED, BACKBONE, TEXTURE, PO
 def default_recipe(num_channels: int) -> Recipe:
     """Return the best recipe for a number of input channels."""
     return ANTIALIASED if ANTIALIASED.accepts(num_channels) else TEXTURE
+
+
+class RecipeArguments(NamedTuple):
+    """The arguments of the loss that affect its recipe."""
+
+    recipe: str | None = None
+    backbone: str = 'bundled'
+    deepest_layer: int = 0  # in ``layers``, or 0 if that is not set
+    start: str = 'random'
+    num_channels: int = 3
+
+
+def choose_recipe(arguments: RecipeArguments, saved: str | None = None) -> str:
+    """Return the name of the recipe, given the name in a loaded state, if any.
+
+    Explicit arguments come first. Next is the state, so that a resumed run keeps its loss if the default has changed.
+    """
+    has_backbone = arguments.backbone != 'bundled'
+    if arguments.recipe is not None:
+        return arguments.recipe
+    if arguments.start == 'bundled' and not has_backbone:
+        return POINTWISE.name
+    found = RECIPES.get(saved or '')
+    if found and _fits(found, arguments) and (found.has_backbone or not has_backbone):
+        return found.name
+    default = ANTIALIASED if has_backbone else default_recipe(arguments.num_channels)
+    return (POINTWISE if default is TEXTURE and not _fits(default, arguments) else default).name
+
+
+def _fits(recipe: Recipe, arguments: RecipeArguments) -> bool:
+    return recipe.accepts(arguments.num_channels) and arguments.deepest_layer <= max(recipe.layers)

@@ -18,7 +18,7 @@ from basicsr.utils import scandir
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.regular_files import check_regular, read_list
-from dlvr_plugin.core.run_resources import RUN_RESOURCES
+from dlvr_plugin.core.program import RUN_RESOURCES
 from dlvr_plugin.data.clip_lists import pads_beyond
 from dlvr_plugin.data.clips.clip_folders import list_some
 from dlvr_plugin.data.clips.clip_store import ClipStore, check_pair, read_meta_info, release_lmdbs

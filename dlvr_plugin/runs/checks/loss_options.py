@@ -11,7 +11,7 @@ from typing import Any
 
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.registries import DATASET_REGISTRY, LOSS_REGISTRY, MODEL_REGISTRY, is_of_plugin
-from dlvr_plugin.options.problems import KeyPath, Problem, dotted, typed_sections, value_at
+from dlvr_plugin.options.yaml_reader import KeyPath, Problem, dotted, typed_sections, value_at
 
 # The factor by which a pixel loss may outweigh one of the plugin's losses. The factor of a mean is visible in the file.
 _LARGEST_RATIO = {'sum': 100, 'mean': 10_000}

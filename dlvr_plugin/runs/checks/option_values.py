@@ -7,10 +7,9 @@ from typing import Any
 
 from dlvr_plugin.core.system import unused_gpu_problem
 from dlvr_plugin.core.typed_values import show_number
-from dlvr_plugin.options.problems import KeyPath, OptionsError, Problem, dotted, format_report
+from dlvr_plugin.options.locations import distinct_names
 from dlvr_plugin.options.run import run_options
-from dlvr_plugin.options.set_names import distinct_names
-from dlvr_plugin.options.yaml_reader import Document
+from dlvr_plugin.options.yaml_reader import Document, KeyPath, OptionsError, Problem, dotted, format_report
 from dlvr_plugin.runs.checks.loss_options import find_drowned_losses, find_loop_arguments, find_wrong_weights
 
 _MAX_WORKERS_PER_CORE = 4

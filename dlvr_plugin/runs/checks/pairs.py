@@ -16,7 +16,7 @@ from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.log import muted
 from dlvr_plugin.core.random_state import random_states_kept, seed_cpu
 from dlvr_plugin.data.clip_dataset import ClipDataset
-from dlvr_plugin.data.clip_frames import read_clip_frames
+from dlvr_plugin.data.clip_test_dataset import read_clip_frames
 from dlvr_plugin.runs.evaluation.validation_frames import has_whole_clips, list_frames
 
 NUM_FRAMES = 5

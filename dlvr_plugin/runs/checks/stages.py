@@ -1,53 +1,60 @@
 """The entry point of the checks of a training or test run. It lists them in the order in which a run reaches them.
 
 1. Options, when the file has been read. The ``dlvr`` commands call ``check_options`` and ``find_warnings``
-   (``option_values``, ``loss_options``). BasicSR's training script calls ``check_training_file``
-   (``script_arguments``). If a file uses the plugin, BasicSR's unmodified scripts also log the errors of
-   ``option_values`` as warnings, through ``TolerantOptions`` in ``basicsr_integration.scripts.command_line``.
+   (``option_values``, ``loss_options``). BasicSR's training script calls ``check_training_file`` (``script_checks``).
+   If a file uses the plugin, BasicSR's unmodified scripts also log the errors of ``option_values`` as warnings, through
+   ``TolerantOptions`` in ``basicsr_integration.scripts.command_line``.
 2. Data, when a dataset is built. The ``dlvr`` commands call ``build_checked_dataset`` (``dataset_layout``,
-   ``sample_errors``), and BasicSR's scripts call ``build_explained_dataset`` (``script_datasets``).
+   ``sample_errors``), and BasicSR's scripts call ``build_explained_dataset`` (``script_checks``).
 3. Weights, when the model has been built. ``check_start`` reports a checkpoint that fits only in part
-   (``loaded_tensors``). Just before that, BasicSR's scripts report options without effect, with
-   ``warn_of_wrong_arguments`` (``script_arguments``), ``warn_of_drowned_losses`` (``loss_options``) and
-   ``reject_misplaced_losses`` (``built_losses``).
-4. The first step. ``check_start`` then takes a trial step (``trial_step``) or watches the real one (``step_watch``),
-   and tries the first validation frame. One handler explains a failure of either (``step_errors``). Last,
-   ``check_start`` compares the starting model's output with the data (``first_mismatch``, ``starting_point``). During
-   the first steps, ``LossUse`` reports unused losses (``loss_use``).
+   (``loaded_tensors``). Just before that, BasicSR's scripts report options without effect (``script_checks``,
+   ``loss_options``).
+4. The first step. ``check_start`` then takes a trial step (``trial_step``) or watches the real one, and tries the first
+   validation frame. One handler explains a failure of either (``step_errors``). Last, ``check_start`` compares the
+   starting model's output with the data (``starting_point``). During the first steps, ``LossUse`` reports unused losses
+   (``loss_use``).
 
 The manual calls ``check_start`` "the start check". It changes no weight, random state or sample order, and rejects only
 a run that has failed or has loaded no tensor. It calls only known code (see ``is_known_code``), and only observes the
 real calls of a user's code.
 
 The checks of how a run is launched stay with the code that launches it: ``check_launcher`` in ``options.arguments``,
-``check_devices`` in ``core.run_devices``, and ``reject_ignored_options`` in ``basicsr_integration.scripts``.
+``check_devices`` in ``core.system``, and ``reject_ignored_options`` in ``basicsr_integration.scripts``.
 """
 
-from collections.abc import Callable, Mapping
-from contextlib import AbstractContextManager, nullcontext
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import partial
-from typing import Any
+from typing import Any, Literal
 
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.wrappers import wrap
 from dlvr_plugin.options.capabilities import capabilities_of
-from dlvr_plugin.runs.checks.built_losses import reject_misplaced_losses
+from dlvr_plugin.runs.checks.batch_fit import report_broadcasts, trusted_spec
 from dlvr_plugin.runs.checks.dataset_layout import build_checked_dataset
-from dlvr_plugin.runs.checks.first_mismatch import Pairs, compare_with_data, find_option_mismatch
-from dlvr_plugin.runs.checks.loaded_tensors import describe_partial_loads
-from dlvr_plugin.runs.checks.loop_fit import find_misfit
-from dlvr_plugin.runs.checks.loss_fit import report_broadcasts
+from dlvr_plugin.runs.checks.loaded_tensors import describe_partial_loads, partial_loads
 from dlvr_plugin.runs.checks.loss_options import warn_of_drowned_losses
 from dlvr_plugin.runs.checks.loss_use import LossUse
 from dlvr_plugin.runs.checks.option_values import check_options, find_warnings
-from dlvr_plugin.runs.checks.script_arguments import check_training_file, warn_of_wrong_arguments
-from dlvr_plugin.runs.checks.script_datasets import build_explained_dataset
-from dlvr_plugin.runs.checks.skipping import skipped_on_error
-from dlvr_plugin.runs.checks.step_watch import explaining_validation, validate_and_explain, watch_first_steps
+from dlvr_plugin.runs.checks.pairs import training_pairs, validation_pairs
+from dlvr_plugin.runs.checks.script_checks import (
+    build_explained_dataset,
+    check_training_file,
+    reject_misplaced_losses,
+    warn_of_wrong_arguments,
+)
+from dlvr_plugin.runs.checks.starting_point import compare_pairs
+from dlvr_plugin.runs.checks.step_errors import (
+    explaining_validation,
+    find_misfit,
+    validate_and_explain,
+    watch_first_steps,
+)
 from dlvr_plugin.runs.evaluation.validation import try_validation
 
+Pairs = Literal['none', 'known', 'all']
 __all__ = [  # noqa: RUF022  in the order of the stages
     'check_options',
     'find_warnings',
@@ -61,8 +68,50 @@ __all__ = [  # noqa: RUF022  in the order of the stages
     'Pairs',
     'LossUse',
 ]
-
 _Naming = Callable[..., AbstractContextManager[Any]]
+
+
+@contextmanager
+def skipped_on_error(subject: str, *intended: type[Exception]) -> Iterator[None]:
+    """Skip a part of the check if it fails, because the run itself may work."""
+    try:
+        yield
+    except intended:
+        raise
+    except Exception as error:
+        get_logger().info(f'The start check skips {subject}: {error!r:.200}')
+
+
+def _has_weights(opt: Mapping[str, Any]) -> bool:
+    return bool(opt['path'].get('pretrain_network_g')) or opt['network_g'].get('type') == 'SpandrelNet'
+
+
+def find_option_mismatch(model: Any, datasets: Mapping[str, Any]) -> str | None:
+    """Return a mistake that is certain without any data, and that a static or flat scene would hide."""
+    opt, net, spec = model.opt, model.get_bare_model(model.net_g), trusted_spec(model.opt)
+    is_centered = datasets and all(map(is_known_code, datasets.values()))
+    if spec and is_centered and (problem := spec.describe_off_center()):
+        return problem
+    if not opt['is_train'] and not _has_weights(opt) and is_known_code(net) and [*net.parameters()]:
+        return 'path.pretrain_network_g is not set, so the test scores random weights. Set it to a checkpoint.'
+    return None
+
+
+def compare_with_data(model: Any, datasets: Mapping[str, Any], pairs: Pairs) -> str | None:
+    """Return the first mismatch between the inputs, the output of the starting model and the ground truth."""
+    opt, net = model.opt, model.get_bare_model(model.net_g)
+    if pairs == 'none' or opt['path'].get('resume_state') or opt.get('rank'):
+        return None
+    if not (_has_weights(opt) and 'g' not in partial_loads(model) and (pairs == 'all' or is_known_code(net))):
+        net = None
+    for section, dataset in datasets.items():
+        with skipped_on_error(f'the comparison with datasets.{section}'):
+            is_readable = pairs == 'all' or is_known_code(dataset)
+            if is_readable and (net is not None or opt['datasets'][section].get('dataroot_lq')):
+                sample = training_pairs if section == 'train' else validation_pairs
+                for warning in compare_pairs(opt, section, sample(opt, dataset), net).warnings:
+                    return warning
+    return None
 
 
 def check_start(

@@ -18,7 +18,7 @@ from torch import Tensor, nn
 
 from dlvr_plugin.archs import spec_of
 from dlvr_plugin.core.errors import UserError
-from dlvr_plugin.runs.checks.network_fit import evaluating
+from dlvr_plugin.runs.checks.batch_fit import evaluating
 from dlvr_plugin.runs.checks.pairs import NUM_FRAMES, Pair, to_gray_levels, training_pairs
 from dlvr_plugin.runs.checks.shifts import Shift, find_shifts
 

@@ -3,32 +3,62 @@
 It reads the traceback, the options and the tensors that the model has left, and never calls a user's code again.
 The first of these checks that finds a cause gives the message:
 
-1. A loss has returned something that BasicSR does not accept (``loss_fit``).
-2. The validation loop does not accept the dataset or a metric (``loop_fit``).
-3. The batch conflicts with the generator's ``ArchSpec`` (``network_fit``).
-4. The output differs from the ground truth in its channels, size or frames (``network_fit``, ``loss_fit``).
+1. A loss has returned something that BasicSR does not accept (``batch_fit``).
+2. The validation loop does not accept the dataset or a metric.
+3. The batch conflicts with the generator's ``ArchSpec`` (``batch_fit``).
+4. The output differs from the ground truth in its channels, size or frames (``batch_fit``).
 5. Otherwise, an error about shapes gets a report of the shapes and of the options that determine them.
 
 Any other error is raised unchanged.
 """
 
+import inspect
+import os
 import re
 import traceback
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from copy import deepcopy
+from functools import partial
 from typing import Any
 
+import numpy as np
+import torch
 from torch import nn
 
+from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.errors import DataError, FailedStepError, InvalidValueError, UserError, with_causes
 from dlvr_plugin.core.known_code import is_known_code
+from dlvr_plugin.core.random_state import random_states_kept
+from dlvr_plugin.core.registries import LOSS_REGISTRY, METRIC_REGISTRY
 from dlvr_plugin.core.system import is_out_of_memory
+from dlvr_plugin.core.wrappers import Function, wrap
+from dlvr_plugin.losses.targets import is_window_of
 from dlvr_plugin.models.host_contract import describe_wrong_output
-from dlvr_plugin.options.problems import dotted, value_at
-from dlvr_plugin.runs.checks.loop_fit import find_misfit
-from dlvr_plugin.runs.checks.loss_fit import are_frames, explain_results, explain_shapes
-from dlvr_plugin.runs.checks.network_fit import advise_on_network, describe_output, explain_by_spec, trusted_spec
+from dlvr_plugin.options.locations import repeats_earlier_set
+from dlvr_plugin.options.yaml_reader import dotted, value_at
+from dlvr_plugin.runs.checks.batch_fit import (
+    advise_on_network,
+    are_frames,
+    describe_output,
+    explain_by_spec,
+    explain_results,
+    explain_shapes,
+    recording_losses,
+    trusted_spec,
+)
+from dlvr_plugin.runs.checks.option_values import check_types
+from dlvr_plugin.runs.checks.pairs import NUM_FRAMES, isolated, read_short_sample
+from dlvr_plugin.runs.evaluation.own_loops import has_stock_loop
+from dlvr_plugin.runs.evaluation.validation import repeat_start_warning
+from dlvr_plugin.runs.evaluation.validation_frames import has_whole_clips
+from dlvr_plugin.weights.held_losses import learned_losses_of
 
+_LOOPS = {'clips': 'VideoRecurrentModel', 'windows': 'VideoBaseModel', 'images': 'SRModel'}
+_DATASETS = {'clips': 'VideoRecurrentTestDataset', 'windows': 'VideoTestDataset', 'images': 'PairedImageDataset'}
+_NAMES = {'clips': 'whole clips', 'windows': 'windows of frames', 'images': 'single images'}
+_KINDS_OF_NETWORKS = {'clip': 'clips', 'window': 'windows', 'frame': 'images'}
+_PLAIN_TESTS = ('SRModel.test', 'VideoRecurrentModel.test')  # others may pad the frames, as SwinIRModel does
 _ABOUT_SHAPES = re.compile(r'shape|size|channel|dimension|num_frame|unpack \(expected [45]', re.IGNORECASE)
 _NETWORKS = {'net_g': 'network_g', 'net_d': 'network_d'}
 _MODEL_KEYS = ('scale', 'model_type', 'host_model', 'generator_type')
@@ -41,6 +71,95 @@ _IMAGE_LOSS = (
     ' A discriminator or a loss for single frames requires gt_frames: middle. With a recurrent generator, use '
     'VideoRecurrentGANModel, which splits the clips, or a loss for clips such as LPIPSLoss.'
 )
+
+
+# Explains why a validation loop cannot process a dataset, before the first validation or when it has failed.
+# Each of BasicSR's model classes has its own loop, which accepts only one kind of sample: images, windows or whole
+# clips.
+
+
+def find_misfit(model: Any, section: str, dataset: Any, *, is_padded: bool) -> str | None:
+    """Return why a known model cannot validate on the first sample of a known dataset, without running the model."""
+    if not (is_known_code(model) and is_known_code(dataset) and has_stock_loop(type(model))):
+        return None
+    opt, spec, dataset = model.opt, trusted_spec(model.opt), isolated(dataset)
+    with random_states_kept():
+        if (conflict := not is_padded and _explain_loop(model, section, dataset)) or spec is None:
+            return conflict or None
+        sample = read_short_sample(dataset, 0, max(NUM_FRAMES, spec.min_frames))
+    lq, gt, size = sample['lq'][None], sample.get('gt'), sample['lq'].shape[-2:]
+    if problem := spec.takes != 'frame' and lq.dim() == 5 and explain_by_spec(opt, section, lq.shape):
+        return problem
+    if not is_padded and model.test.__qualname__ in _PLAIN_TESTS and any(each != spec.padded(each) for each in size):
+        return (
+            f'datasets.{section}: network_g requires a height and width that are a multiple of {spec.multiple} and at '
+            f'least {spec.padded(1)}, got {size[0]}x{size[1]}. Crop the frames, or use type: ClipTestDataset.'
+        )
+    if gt is None or not (spec.scale and opt['val'].get('metrics')):
+        return None
+    return describe_output(opt, section, lq.shape, (gt.shape[-3], *(spec.scale * each for each in size)), gt.shape)
+
+
+def _explain_loop(model: Any, section: str, dataset: Any) -> str | None:
+    """Return why the loop of a known model fails on ``datasets.SECTION``, or None. ``dataset`` is a known copy."""
+    opt, val, loop = model.opt, model.opt['val'], _kind_of_loop(model)
+    if missing := next((key for key in ('save_img', *['metrics'] * (loop != 'images')) if key not in val), None):
+        return f'val.{missing} is missing, but {opt["model_type"]} requires it. Set it, if only to ~.'
+    if loop != 'images' and opt['is_train'] and val['save_img']:
+        return f'val.save_img must be false, because {opt["model_type"]} cannot save frames during training.'
+    if problem := _explain_kinds(opt, section, loop, dataset) or _try(opt, ('datasets', section), lambda: dataset[0]):
+        return problem
+    image = np.random.default_rng(0).integers(256, size=(224, 224, 3), dtype=np.uint8)  # NIQE needs several blocks
+    images = {'img': image, 'img2': image // 2} if 'gt' in dataset[0] else {'img': image}
+    for name, metric in (val.get('metrics') or {}).items():
+        function = METRIC_REGISTRY.get(metric['type']) if metric.get('type') in METRIC_REGISTRY else None
+        truth = function and inspect.signature(function).parameters.get('img2')
+        if truth and truth.default is truth.empty and 'img2' not in images:
+            return (
+                f'datasets.{section} has no ground truth, which val.metrics requires. Set dataroot_gt, or remove them.'
+            )
+        calculate = partial(from_basicsr('metrics', 'calculate_metric'), images, metric)
+        if is_known_code(function) and (problem := _try(opt, ('val', 'metrics', name), calculate)):
+            return problem
+    return None
+
+
+def _try(opt: Mapping[str, Any], key: tuple[str, ...], call: Callable[[], object]) -> str | None:
+    """Return the option under ``key`` that makes a call fail, or else its error. Return None if it succeeds."""
+    try:
+        call()
+    except (AssertionError, LookupError, NotImplementedError, TypeError, ValueError) as error:
+        for each in check_types(deepcopy(dict(opt)), is_train=opt['is_train'])[1]:
+            if each.key[: len(key)] == key and (each.key[-1] == 'type' or str(each.key[-1]) in repr(error)):
+                return f'{dotted(each.key)}: {each.message}'
+        return f'{dotted(key)} fails with {error!r}. Correct its options.'
+    return None
+
+
+def _explain_kinds(opt: Mapping[str, Any], section: str, loop: str, dataset: Any) -> str | None:
+    data = 'clips' if has_whole_clips(dataset) else 'windows' if hasattr(dataset, 'data_info') else 'images'
+    if loop == 'clips' and opt['val'].get('center_frame_only'):
+        if data != 'clips':
+            return None
+        return f'val.center_frame_only must be false, because datasets.{section} has the ground truth of whole clips.'
+    spec = trusted_spec(opt)
+    network = _KINDS_OF_NETWORKS[spec.takes] if spec else data if (loop, data) == ('images', 'windows') else loop
+    if spec and spec.takes == 'clip' and spec.gives != 'clip':
+        network = 'windows'
+    if loop == data == network or (loop, data, network) == ('images', 'windows', 'windows'):
+        return None
+    fixes = [f'model_type: {_LOOPS[network]}'] * (loop != network)
+    fixes += [f'datasets.{section}.type: {_DATASETS[network]}'] * (data != network)
+    return (
+        f'model_type: {opt["model_type"]} evaluates {_NAMES[loop]}, and datasets.{section} returns {_NAMES[data]}'
+        f'{f", while network_g takes {_NAMES[network]}" * (loop != network)}. Set {" and ".join(fixes)}.'
+    )
+
+
+def _kind_of_loop(model: Any) -> str:
+    if isinstance(model, from_basicsr('models.video_recurrent_model', 'VideoRecurrentModel')):
+        return 'clips'
+    return 'windows' if isinstance(model, from_basicsr('models.video_base_model', 'VideoBaseModel')) else 'images'
 
 
 @contextmanager
@@ -148,3 +267,80 @@ def _place_in_custom_module(error: Exception) -> str:
         if isinstance(module := frame.f_locals.get('self'), nn.Module) and not is_known_code(type(module)):
             return f'\nIt was raised in {type(module).__name__}, at {frame.f_code.co_filename}:{line}.'
     return ''
+
+
+def watch_first_steps(model: Any, *, is_strict: bool) -> None:
+    """Wrap ``optimize_parameters`` to explain its errors, until a step has computed the generator's losses.
+
+    With ``is_strict``, also reject a known model's step that broadcasts one ground-truth frame over a clip.
+    """
+    has_succeeded, is_first, is_known = False, True, is_known_code(model)
+
+    def watch(step: Function, /, *args: Any, **kwargs: Any) -> Any:
+        nonlocal has_succeeded, is_first
+        if has_succeeded:
+            return step(*args, **kwargs)
+        with recording_losses(model) as losses, explaining_failure(model, results=losses):
+            result = step(*args, **kwargs)
+            has_succeeded = bool(losses.keys() - {'gan_opt'})
+            if is_first and is_known and not has_succeeded:
+                _try_later_losses(model)
+        is_first, problem = False, is_strict and is_known and explain_shapes(model)
+        if problem and not (losses and is_window_of(model.output, model.gt)):
+            raise InvalidValueError(problem)
+        return result
+
+    model.optimize_parameters = wrap(model.optimize_parameters, watch)
+
+
+@torch.no_grad()
+def _try_later_losses(model: Any) -> None:
+    """Call the losses without a state that a model will use only after the phase in which T is trained."""
+    parts, train = vars(model), model.opt['train']
+    is_waiting = parts.get('generator_iter', 1) < 1 and (train.get('init_t_iters') or 0) < train['total_iter']
+    # A GAN model may reshape the frames for its losses.
+    if not is_waiting or 'cri_gan' in parts or not torch.is_tensor(model.output):
+        return
+    learned = set(learned_losses_of(model).values())
+    with random_states_kept():
+        for name in ('cri_pix', 'perceptual_loss'):
+            # An unregistered wrapper may need the state of its model's step, as in FRVSRModel.
+            is_plain = type(loss := parts.get(name)).__name__ in LOSS_REGISTRY and is_known_code(loss)
+            if is_plain and isinstance(loss, torch.nn.Module) and learned.isdisjoint(loss.modules()):
+                result = loss(model.output, model.gt)
+                if name == 'perceptual_loss':
+                    _, _ = result  # as BasicSR's step does
+
+
+def explaining_validation(
+    model: Any, loaders: Mapping[str, Any], loader: Any, *, is_padded: bool
+) -> AbstractContextManager[None]:
+    """Return the handler for a validation on one of ``loaders``. The plugin's loop ``is_padded``."""
+    for section, each in loaders.items():
+        if each is loader:
+            return explaining_failure(model, section, dataset=getattr(loader, 'dataset', None), is_padded=is_padded)
+    return nullcontext()
+
+
+@contextmanager
+def _saving_apart(opt: Mapping[str, Any], dataset: Any) -> Iterator[None]:
+    """Give a set its own folder if it would replace another's images, because SRModel omits its name in training."""
+    name, paths = str(getattr(dataset, 'opt', {}).get('name')), opt['path']
+    if not (opt['is_train'] and repeats_earlier_set(opt['datasets'], name) and (root := paths.get('visualization'))):
+        yield
+        return
+    paths['visualization'] = os.path.join(root, name)
+    try:
+        yield
+    finally:
+        paths['visualization'] = root
+
+
+def validate_and_explain(model: Any, loaders: Mapping[str, Any], run: Function, /, *args: Any, **kwargs: Any) -> Any:
+    """Run a model's own ``validation`` method, explain its errors, and repeat the warnings of the start check."""
+    loader = args[0] if args else kwargs.get('dataloader')
+    dataset = getattr(loader, 'dataset', None)
+    with explaining_validation(model, loaders, loader, is_padded=False), _saving_apart(model.opt, dataset):
+        result = run(*args, **kwargs)
+    repeat_start_warning(model)
+    return result

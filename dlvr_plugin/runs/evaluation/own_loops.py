@@ -19,8 +19,8 @@ from dlvr_plugin.core.stock_functions import stock_hash
 from dlvr_plugin.core.wrappers import Function, positional_names, wrap
 from dlvr_plugin.ops.nested_tensors import for_each_tensor
 from dlvr_plugin.options.capabilities import capabilities_of
-from dlvr_plugin.options.validation_options import ValidationOptions
-from dlvr_plugin.runs.evaluation.validation_metrics import find_spec
+from dlvr_plugin.options.run_options import ValidationOptions
+from dlvr_plugin.runs.evaluation.measuring import find_spec
 
 # Other keys of a parameter group can be a state, such as the mode in which a schedule-free optimizer holds the weights.
 _SCHEDULED = ('lr', 'initial_lr', 'momentum', 'betas', 'weight_decay')

@@ -18,12 +18,10 @@ from torch.utils.data import Dataset, default_collate
 from dlvr_plugin.archs import spec_of
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
 from dlvr_plugin.core.registries import is_of_plugin
-from dlvr_plugin.data.clip_frames import read_clip_frames
+from dlvr_plugin.data.clip_test_dataset import read_clip_frames
 from dlvr_plugin.ops.steady import FilterState, steady_step
-from dlvr_plugin.options.validation_options import ValidationOptions
-from dlvr_plugin.runs.inference.feature_cache import cached_windows
-from dlvr_plugin.runs.inference.padding import crop_result, fit_frames
-from dlvr_plugin.runs.inference.strategies import OverlappingChunks, ScenePart
+from dlvr_plugin.options.run_options import ValidationOptions
+from dlvr_plugin.runs.inference.strategies import OverlappingChunks, ScenePart, cached_windows, crop_result, fit_frames
 
 RunSample = Callable[[dict[str, Any]], dict[str, Tensor]]
 """A function that restores a single-sample batch and returns the result of ``get_current_visuals``."""

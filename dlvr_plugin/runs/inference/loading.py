@@ -16,12 +16,16 @@ from dlvr_plugin.archs.spec import find_arch
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.registries import ARCH_REGISTRY
-from dlvr_plugin.weights.checkpoint import has_safetensors_header, read_checkpoint
-from dlvr_plugin.weights.description import description_in
+from dlvr_plugin.weights.checkpoint import (
+    check_weights,
+    description_in,
+    has_safetensors_header,
+    key_to_restore_with,
+    read_checkpoint,
+    weights_in,
+)
 from dlvr_plugin.weights.foreign_names import with_basicsr_names
-from dlvr_plugin.weights.model_zoo import listed_network
-from dlvr_plugin.weights.onnx_files import reject_onnx
-from dlvr_plugin.weights.state_dicts import check_weights, key_to_restore_with, weights_in
+from dlvr_plugin.weights.model_zoo import listed_network, reject_onnx
 
 _OTHER_KINDS = {
     '.param': 'an ncnn model',

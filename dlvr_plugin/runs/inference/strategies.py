@@ -1,15 +1,118 @@
-"""The interface of constant-memory inference strategies, and the strategy of overlapping chunks."""
+"""Applies a network to the frames of a clip: padding, cached window features and overlapping chunks."""
 
 from collections import deque
 from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
 from itertools import islice, pairwise
 from typing import Any, NamedTuple
 
+import numpy as np
 import torch
-from torch import Tensor
+from basicsr.models.base_model import BaseModel
+from torch import Tensor, nn
 
+from dlvr_plugin.archs.spec import NetworkSpec, WindowParts
+from dlvr_plugin.core.errors import DataError
+
+Features = tuple[Tensor, ...]
 SavedState = list[Any]
 """The tensors of a hidden state or, with tiling, one such list per tile."""
+
+
+# Pads low-quality frames to a shape that a network accepts, and crops its output accordingly.
+# Shapes: B is the batch size, T the number of frames, C the number of channels, and (h, w) the low-quality frame size.
+
+
+def fit_frames(frames: Tensor, spec: NetworkSpec, *, where: str) -> Tensor:
+    """Reshape and pad frames (B, C, h, w) or (B, T, C, h, w) to match the input shape that a network expects.
+
+    For single-image networks, only the center frame of a temporal window is kept. Unsupported heights and widths are
+    reflection-padded at the bottom and right, leaving the original pixels unchanged. ``where`` names the input in error
+    messages.
+
+    Raises:
+        DataError: The clip is too short for the network, or the window has the wrong length.
+    """
+    if spec.takes == 'frame' and frames.dim() == 5:
+        frames = frames[:, frames.shape[1] // 2]
+    elif spec.takes != 'frame' and frames.dim() == 4:
+        frames = frames.unsqueeze(1)
+    if spec.takes == 'window' and spec.num_frame not in (None, frames.shape[1]):
+        raise DataError(f'{where}: {spec.arch} expects windows of {spec.num_frame} frames, got {frames.shape[1]}.')
+    if spec.takes == 'clip' and frames.shape[1] < spec.min_frames:
+        raise DataError(
+            f'{where} has {frames.shape[1]} frames, but {spec.arch} requires at least {spec.min_frames}. Exclude the '
+            'clip, or use another network.'
+        )
+    return pad_frames(frames, spec)
+
+
+def pad_frames(frames: Tensor, spec: NetworkSpec) -> Tensor:
+    """Reflection-pad frames (..., h, w) at the bottom and right to a size that the network accepts."""
+    for dim in (-2, -1):
+        length = frames.shape[dim]
+        if spec.padded(length) != length:
+            positions = np.pad(np.arange(length), (0, spec.padded(length) - length), 'reflect')
+            frames = frames.index_select(dim, torch.from_numpy(positions).to(frames.device))
+    return frames
+
+
+def crop_result(result: Tensor, *, padded: tuple[int, int], original: tuple[int, int]) -> Tensor:
+    """Crop a network output (..., H, W) to the region that corresponds to the unpadded input of size (h, w)."""
+    (height, width), scale = original, result.shape[-2] // padded[0]
+    return result if padded == original else result[..., : height * scale, : width * scale]
+
+
+class WindowCache:
+    """Runs a sliding-window network and reuses the per-frame features of the previous window.
+
+    Frames are matched by content, so windows can come from any clip in any order. Only the last window is cached, so
+    time is saved only if consecutive windows share frames. The weights must not change while the cache is in use.
+    """
+
+    def __init__(self, net: nn.Module, parts: WindowParts, forward: Callable[[Tensor], Tensor]) -> None:
+        self._net, self._parts, self._forward = net, parts, forward
+        self._kept: list[tuple[Tensor, Features]] = []
+
+    def __call__(self, window: Tensor) -> Tensor:
+        """Return the network output (B, C, H, W) for windows (B, T, C, h, w). The cache is used only if B is 1."""
+        if len(window) != 1 or torch.is_grad_enabled():
+            return self._forward(window)
+        previous, self._kept = self._kept, []
+        for frame in window[0].split(1):
+            self._kept.append((frame, self._find(frame, previous) or self._parts.extract(self._net, frame)))
+        features = tuple(torch.cat(levels) for levels in zip(*(features for _, features in self._kept), strict=True))
+        return self._parts.restore(self._net, features, window)
+
+    def _find(self, frame: Tensor, previous: list[tuple[Tensor, Features]]) -> Features | None:
+        kept = (*self._kept, *previous)
+        return next((features for known, features in kept if torch.equal(known, frame)), None)
+
+
+@contextmanager
+def cached_windows(model: BaseModel, spec: NetworkSpec | None) -> Iterator[None]:
+    """Temporarily enable per-frame feature caching (``WindowCache``) for a model's generators.
+
+    This has no effect unless the architecture supports caching, which it declares in ``spec.parts``.
+    """
+    with ExitStack() as stack:
+        if spec is not None and spec.parts is not None:
+            for name in ('net_g', 'net_g_ema'):
+                if hasattr(model, name):
+                    stack.enter_context(_cached(model.get_bare_model(getattr(model, name)), spec.parts))
+        yield
+
+
+@contextmanager
+def _cached(net: nn.Module, parts: WindowParts) -> Iterator[None]:
+    own = vars(net).get('forward')  # set if other code has already wrapped forward
+    net.forward = WindowCache(net, parts, net.forward)  # type: ignore[method-assign]
+    try:
+        yield
+    finally:
+        del net.forward
+        if own is not None:
+            net.forward = own  # type: ignore[method-assign]
 
 
 class ScenePart(NamedTuple):

@@ -9,7 +9,7 @@ from typing import Any
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.log import muted
-from dlvr_plugin.core.run_devices import requesting_gpus
+from dlvr_plugin.core.system import requesting_gpus
 from dlvr_plugin.options.error_context import naming_sections
 from dlvr_plugin.options.given_options import GivenOptions
 from dlvr_plugin.options.yaml_reader import Document
@@ -19,7 +19,7 @@ from dlvr_plugin.runs.checks.trial_step import take_first_step
 from dlvr_plugin.runs.evaluation.validation import validate
 from dlvr_plugin.runs.pipelines.parse import complete_options
 from dlvr_plugin.runs.pipelines.test_run import prepare_test
-from dlvr_plugin.runs.pipelines.training_setup import Training, prepare
+from dlvr_plugin.runs.pipelines.training_loop import Training, prepare
 
 
 def try_run(document: Document, root: Path, *, is_train: bool | None = None) -> None:

@@ -11,13 +11,11 @@ import torch.distributed as dist
 from basicsr.utils import dist_util, set_random_seed
 
 from dlvr_plugin.core.errors import StopRequested
-from dlvr_plugin.core.run_devices import gpus_of_run, requesting_gpus, resolve_devices
+from dlvr_plugin.core.system import gpus_of_run, requesting_gpus, resolve_devices
 from dlvr_plugin.options.arguments import DEBUG_FREQ, add_run_arguments, check_launcher
 from dlvr_plugin.options.given_options import GivenOptions
-from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
-from dlvr_plugin.options.output_paths import resolve_output_paths
-from dlvr_plugin.options.user_classes import load_classes_of
-from dlvr_plugin.options.yaml_reader import Document, force, read_file
+from dlvr_plugin.options.locations import find_existing_lmdbs, resolve_output_paths
+from dlvr_plugin.options.yaml_reader import Document, force, load_classes_of, read_file
 from dlvr_plugin.runs.checks.stages import check_options, find_warnings
 
 

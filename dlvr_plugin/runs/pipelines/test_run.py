@@ -12,12 +12,12 @@ from basicsr.utils import get_time_str
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem.run_folder import RunFolder
 from dlvr_plugin.core.log import log_start, set_up_log, shows_next_steps
-from dlvr_plugin.core.run_devices import describe_devices, requesting_gpus
-from dlvr_plugin.core.stop_request import StopRequest
+from dlvr_plugin.core.system import describe_devices, requesting_gpus
+from dlvr_plugin.core.workers import StopRequest
 from dlvr_plugin.options.error_context import Refuses, naming_sections
 from dlvr_plugin.runs.checks.stages import Pairs, check_start
+from dlvr_plugin.runs.evaluation.measuring import load_metrics
 from dlvr_plugin.runs.evaluation.validation import validate
-from dlvr_plugin.runs.evaluation.validation_metrics import load_metrics
 from dlvr_plugin.runs.training.loaders import build_val_loaders
 
 Suggest = Callable[[dict[str, Any], dict[str, Any], Path], str]

@@ -1,8 +1,15 @@
-"""Collective operations for distributed training. All processes must call these functions together."""
+"""Connects the processes of a distributed run, also under Slurm, and runs their collective operations."""
 
+import errno
 import functools
 import logging
 import os
+import re
+import socket
+import subprocess
+import time
+from contextlib import suppress
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
@@ -12,6 +19,185 @@ from torch.nn.parallel import DistributedDataParallel
 
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
 from dlvr_plugin.runs.training.protocols import WARM_UPS
+
+_PORTS = range(15000, 29000)  # below PyTorch's default and the ports that Linux assigns by itself
+_FIRST_SPECIAL_STEP = 0xFFFFFFF0  # from here on, step numbers stand for a shell, such as the one that salloc starts
+_LATE_SECONDS = 1800.0  # PyTorch's limit; a task can be minutes late on a node with a cold file cache
+_WRONG_SECONDS = 10.0  # the wait while there is a sign that the launch is wrong
+_POLL_SECONDS = 0.2
+_STEP_KEY = 'dlvr_step'
+_USE_SRUN = 'Start the command with srun, as scripts/slurm_train.sh does, or remove --launcher.'
+
+
+# Connects the tasks of one Slurm job step.
+# PyTorch's own rendezvous accepts any process that knows the address and the port, even one from another job.
+
+
+def check_launch() -> None:
+    """Raise InvalidValueError if this process is certainly not a task of srun."""
+    if missing := [name for name in ('SLURM_PROCID', 'SLURM_NTASKS', 'SLURM_NODELIST') if name not in os.environ]:
+        raise InvalidValueError(
+            f'--launcher slurm requires srun, but these environment variables are not set: {", ".join(missing)}. '
+            f'{_USE_SRUN}'
+        )
+    if 'TORCHELASTIC_RUN_ID' in os.environ and (count := os.environ.get('LOCAL_WORLD_SIZE', '1')) != '1':
+        raise InvalidValueError(
+            f'--launcher slurm requires one srun task per process, but torchrun has started {count} processes in this '
+            'task. Use --launcher pytorch.'
+        )
+
+
+def port_of_step() -> int:
+    """Return a port that differs between jobs, and between the steps of one job."""
+    number = int(os.environ.get('SLURM_JOB_ID', 0)) + 1009 * int(os.environ.get('SLURM_STEP_ID', 0))
+    return _PORTS[number % len(_PORTS)]
+
+
+def first_address() -> str:
+    """Return the host name or the address of the first task's node. Slurm's name for a node need not be a host name.
+
+    Raises:
+        InvalidValueError: None of the node's names can be resolved.
+    """
+    nodes = os.environ.get('SLURM_STEP_NODELIST') or os.environ['SLURM_NODELIST']
+    node = nodes.partition(',')[0]
+    if '[' in node:
+        node = next(iter(_show('hostname', nodes).split()), node)
+    if _resolves(node):
+        return node
+    others: list[str] = re.findall(r'\bNode(?:Addr|HostName)=(\S+)', _show('node', node))
+    if address := next(filter(_resolves, others), None):
+        return address
+    raise InvalidValueError(
+        f'Cannot resolve the address of {node}, the first node of this job. "scontrol show node {node}" must print a '
+        f'NodeAddr or NodeHostName that this node can resolve, but it printed {", ".join(others) or "neither"}. Ask '
+        'the administrator of the cluster to correct it, or use other nodes.'
+    )
+
+
+def join_step(address: str, port: int, rank: int, world_size: int) -> dist.Store:
+    """Return a store for ``init_process_group`` that only the tasks of this job step share. Rank 0 serves it.
+
+    Raises:
+        InvalidValueError: The port is in use, the first node is unreachable, or a task does not start.
+    """
+    names = ('SLURM_CLUSTER_NAME', 'SLURM_JOB_ID', 'SLURM_STEP_ID', 'SLURM_RESTART_COUNT')
+    step = '/'.join(os.environ.get(name, '') for name in names)
+    connection = _connect(address, port, step) if rank else _serve(address, port, step)
+    connection.set_timeout(timedelta(seconds=_LATE_SECONDS))
+    # The prefix also keeps out the processes of other programs, which do not check whose store they have reached.
+    store = dist.PrefixStore(step, connection)
+    store.set(f'task {rank}', '')
+    if rank == 0:
+        _wait_for_tasks(store, world_size)
+    return store
+
+
+def _serve(address: str, port: int, step: str) -> dist.Store:
+    use_libuv = os.environ.get('USE_LIBUV', '1') == '1'
+    try:
+        store = dist.TCPStore(
+            address, port, is_master=True, wait_for_workers=False, multi_tenant=True, use_libuv=use_libuv
+        )
+    except RuntimeError as error:
+        if 'address already in use' not in str(error).lower():
+            raise
+        if os.environ.get('TORCHELASTIC_USE_AGENT_STORE') != 'True':
+            raise _port_in_use(address, port) from error
+        # torchrun serves this port. Recent versions of PyTorch connect to its store without an error.
+        store = dist.TCPStore(address, port, timeout=timedelta(seconds=_WRONG_SECONDS), wait_for_workers=False)
+    if store.compare_set(_STEP_KEY, '', step) != step.encode():  # sets the key only if it is missing
+        raise _port_in_use(address, port)
+    return store
+
+
+def _connect(address: str, port: int, step: str) -> dist.Store:
+    _wait_for_port(address, port)
+    try:
+        # With wait_for_workers, the store of another job would count this process as one of its own.
+        store = dist.TCPStore(address, port, timeout=timedelta(seconds=_WRONG_SECONDS), wait_for_workers=False)
+        found = store.get(_STEP_KEY)
+    except RuntimeError as error:
+        raise _port_in_use(address, port) from error
+    if found != step.encode():
+        raise _port_in_use(address, port)
+    return store
+
+
+def _wait_for_port(address: str, port: int) -> None:
+    """Wait long while the node refuses the connection, because its task may be late, but not while it is silent.
+
+    The timeout of ``TCPStore`` cannot tell these cases apart, so a firewall would block the job for the whole limit.
+    """
+    start = answered = time.monotonic()
+    while errors := _connection_errors(address, port):
+        if any(error.errno == errno.ECONNREFUSED for error in errors):
+            answered = time.monotonic()
+        elif time.monotonic() - answered > 2 * _WRONG_SECONDS:  # one lost connection proves nothing
+            raise InvalidValueError(
+                f'Cannot reach port {port} on {address}, the first node of this job ({errors[0]}). Set '
+                'dist_params.port to a port that is open between the nodes.'
+            ) from errors[0]
+        if time.monotonic() - start > _LATE_SECONDS:
+            raise InvalidValueError(f'Task 0 has not opened port {port} on {address}. Check its output for an error.')
+        time.sleep(_POLL_SECONDS)
+
+
+def _connection_errors(address: str, port: int) -> list[OSError]:
+    """Return the error of each of a node's addresses, or nothing if one of them accepts the connection.
+
+    ``socket.create_connection`` raises only the last error, which is often that of an unusable IPv6 address.
+    """
+    try:
+        targets = socket.getaddrinfo(address, port, type=socket.SOCK_STREAM)
+    except OSError as error:
+        return [error]
+    errors = []
+    for family, kind, protocol, _, target in targets:
+        try:
+            with socket.socket(family, kind, protocol) as probe:
+                probe.settimeout(_WRONG_SECONDS)
+                probe.connect(target)
+            return []
+        except OSError as error:
+            errors.append(error)
+    return errors
+
+
+def _wait_for_tasks(store: dist.Store, world_size: int) -> None:
+    # sbatch sets the same variables as srun, except for the step. Only the wait shows that a job script has not
+    # started the other processes in its own way.
+    is_step = int(os.environ.get('SLURM_STEP_ID', _FIRST_SPECIAL_STEP)) < _FIRST_SPECIAL_STEP
+    seconds = _LATE_SECONDS if is_step else _WRONG_SECONDS
+    try:
+        store.wait([f'task {rank}' for rank in range(world_size)], timedelta(seconds=seconds))
+    except RuntimeError as error:
+        problem = f'some of the {world_size} tasks have not started after {seconds:.0f} seconds'
+        raise InvalidValueError(
+            f'In this job step, {problem}. Check their output for an error.'
+            if is_step
+            else f'--launcher slurm requires srun, but this process is not in a job step, and {problem}. {_USE_SRUN}'
+        ) from error
+
+
+def _port_in_use(address: str, port: int) -> InvalidValueError:
+    return InvalidValueError(
+        f'Port {port} is in use on {address} by another job or program. Set dist_params.port to a free port, or remove '
+        'that option and the variable MASTER_PORT, so that each job gets its own port.'
+    )
+
+
+def _resolves(name: str) -> bool:
+    with suppress(OSError, UnicodeError):
+        return bool(socket.getaddrinfo(name, None))
+    return False
+
+
+def _show(*what: str) -> str:
+    """Return the output of ``scontrol show``, or '' if it fails. Containers often lack the command."""
+    with suppress(OSError, subprocess.SubprocessError):
+        return subprocess.check_output(['scontrol', 'show', *what], text=True)
+    return ''
 
 
 def gather(value: Any) -> list[Any]:

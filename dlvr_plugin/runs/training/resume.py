@@ -11,6 +11,7 @@ import re
 import sys
 import time
 from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -20,14 +21,50 @@ from basicsr.models.lr_scheduler import CosineAnnealingRestartLR, MultiStepResta
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.filesystem.files import free_name, write_atomic
 from dlvr_plugin.core.platforms import rename
-from dlvr_plugin.runs.training.protocols import CountsIterations
+from dlvr_plugin.runs.training.processes import check_same_start, gather
+from dlvr_plugin.runs.training.protocols import CountsIterations, GivenOptions
 from dlvr_plugin.stored.states import upgrade_state
 from dlvr_plugin.weights.training_state import advise_new_run
 
 _DIVISION = ('world_size', 'accum_iter', 'batch_size')
-
 # The header that BasicSR adds to copies of option files. There is one per start of the run.
 _HEADERS = re.compile(rb'\A(# GENERATE TIME: .*\n# CMD:\n# .*\n\n)*')
+
+
+@dataclass
+class Position:
+    """The progress counters of a run, which are saved in its training states."""
+
+    seed: int
+    current_iter: int = 0
+    rollbacks: int = 0
+    last_saved: int = -1  # the last iteration with a state in the run's own folder
+    last_validated: int = 0
+    spare: int = 0  # an iteration that was saved only for its validation, until the next save; 0 for none
+
+    @classmethod
+    def at_start(cls, state: dict[str, Any] | None, opt: dict[str, Any], given: GivenOptions) -> 'Position':
+        """Return the counters of a new or resumed run. Raise CheckpointError if they differ between the processes."""
+        check_same_start(state['iter'] if state else 0, opt['path']['experiments_root'])
+        position = cls.from_state(state, opt, given) if state else cls(seed=opt['manual_seed'])
+        position.seed = gather(position.seed)[0]  # without a seed in the file, BasicSR samples one per process
+        return position
+
+    @classmethod
+    def from_state(cls, state: dict[str, Any], opt: dict[str, Any], given: GivenOptions) -> 'Position':
+        """Restore the progress counters from a saved training state."""
+        state, folder = upgrade_state(state), Path(opt['path']['training_states'])
+        is_own = Path(opt['path']['resume_state']).resolve().parent == folder.resolve()
+        # A random seed is sampled once per run, not on every resume.
+        keeps_seed = state['seed'] is not None and given.values.get('manual_seed') is None
+        return cls(
+            seed=state['seed'] if keeps_seed else opt['manual_seed'],
+            current_iter=state['iter'],
+            rollbacks=state['rollbacks'],
+            last_saved=state['iter'] if is_own else -1,
+            last_validated=state['validated'],
+            spare=state['iter'] if is_own and state['is_spare'] else 0,
+        )
 
 
 def advance_schedules(model: Any, current_iter: int, warmup_iter: int) -> None:

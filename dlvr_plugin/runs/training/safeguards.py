@@ -13,19 +13,16 @@ from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import CheckpointError, DataError, DivergenceError, StopRequested
 from dlvr_plugin.core.shared_generator import sharing
-from dlvr_plugin.core.stop_request import StopRequest
+from dlvr_plugin.core.workers import StopRequest
 from dlvr_plugin.options.given_options import changed_keys
 from dlvr_plugin.options.run_options import RunOptions
-from dlvr_plugin.runs.training.determinism import OperatorWatch
 from dlvr_plugin.runs.training.loaders import DataOrder, describe_loader_error, seed_batch
 from dlvr_plugin.runs.training.loss_log import log_learning_rates, loss_values
-from dlvr_plugin.runs.training.optimizer_setups import describe_optimizers, name_tensors, plain
-from dlvr_plugin.runs.training.optimizer_states import with_new_options
-from dlvr_plugin.runs.training.position import Position
-from dlvr_plugin.runs.training.precision import Precision
+from dlvr_plugin.runs.training.optimizer_states import describe_optimizers, name_tensors, plain, with_new_options
+from dlvr_plugin.runs.training.precision import OperatorWatch, Precision
 from dlvr_plugin.runs.training.processes import any_process, check_unused_parameters, gather
 from dlvr_plugin.runs.training.protocols import GivenOptions, HasPhases
-from dlvr_plugin.runs.training.resume import compare_divisions
+from dlvr_plugin.runs.training.resume import Position, compare_divisions
 from dlvr_plugin.runs.training.updates import BalanceMonitor, GuardedUpdates
 from dlvr_plugin.stored.states import upgrade_state
 from dlvr_plugin.weights.training_state import add_validation, remove_old_states, remove_state

@@ -26,10 +26,8 @@ from dlvr_plugin.archs.spandrel_net import SpandrelNet
 from dlvr_plugin.core.choices import Original
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.tools.conversion.tensorflow_reader import read_tensorflow_checkpoint
-from dlvr_plugin.weights.checkpoint import read_checkpoint
-from dlvr_plugin.weights.foreign_names import with_basicsr_names
-from dlvr_plugin.weights.mmagic_format import from_mmagic
-from dlvr_plugin.weights.state_dicts import check_weights, key_to_restore_with, weights_in
+from dlvr_plugin.weights.checkpoint import check_weights, key_to_restore_with, read_checkpoint, weights_in
+from dlvr_plugin.weights.foreign_names import from_mmagic, with_basicsr_names
 
 _IN_MMAGIC = 'BasicVSR, BasicVSR++, IconVSR, RealBasicVSR or EDVR'
 

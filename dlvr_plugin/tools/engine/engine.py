@@ -19,7 +19,7 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from dlvr_plugin.archs import NetworkSpec
-from dlvr_plugin.archs.memory_format import in_fast_format
+from dlvr_plugin.archs.layers import in_fast_format
 from dlvr_plugin.archs.spec import WindowParts
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, POSITIVE, Range, check_arguments
@@ -28,15 +28,18 @@ from dlvr_plugin.core.system import name_device
 from dlvr_plugin.ops.frame_windows import Padding
 from dlvr_plugin.ops.nested_tensors import for_each_tensor
 from dlvr_plugin.ops.steady import steady_step
-from dlvr_plugin.runs.inference.feature_cache import WindowCache
 from dlvr_plugin.runs.inference.loading import LoadedGenerator
-from dlvr_plugin.runs.inference.padding import crop_result, pad_frames
-from dlvr_plugin.runs.inference.strategies import OverlappingChunks, ScenePart, SceneRestorer
+from dlvr_plugin.runs.inference.strategies import (
+    OverlappingChunks,
+    ScenePart,
+    SceneRestorer,
+    WindowCache,
+    crop_result,
+    pad_frames,
+)
 from dlvr_plugin.tools.engine import openvino_backend, winograd
-from dlvr_plugin.tools.engine.fading_windows import FadingWindows
 from dlvr_plugin.tools.engine.onnx_network import OnnxNetwork
-from dlvr_plugin.tools.engine.repeats import SkipRepeats
-from dlvr_plugin.tools.engine.strategies import SlidingWindow, StepByStep
+from dlvr_plugin.tools.engine.strategies import FadingWindows, SkipRepeats, SlidingWindow, StepByStep
 from dlvr_plugin.tools.engine.tiling import ALIGNMENT, Tile, Tiled, blending_weights, tiles_of
 
 Way = Literal['frames', 'windows', 'steps', 'chunks']  # the inference strategy

@@ -22,7 +22,7 @@ from torch import Tensor, nn
 from dlvr_plugin.archs import NetworkSpec
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
 from dlvr_plugin.runs.inference.loading import LoadedGenerator
-from dlvr_plugin.tools.engine.onnx_session import session_options
+from dlvr_plugin.tools.engine.onnx_network import session_options
 
 OPSET = 17
 _CHANNELS = 3

@@ -1,8 +1,14 @@
-"""The tables of an evaluation."""
+"""The tables of an evaluation, and the output folder that holds them and ``metrics.json``."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from pathlib import Path
 
+from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.filesystem.outputs import check_output, write_outputs
+from dlvr_plugin.runs.evaluation.json_text import format_json
 from dlvr_plugin.runs.evaluation.protocol import format_protocol
+from dlvr_plugin.stored.results import predates_manifests
 from dlvr_plugin.tools.report.table_formats import (
     Cell,
     Style,
@@ -15,7 +21,7 @@ from dlvr_plugin.tools.report.table_formats import (
     render,
 )
 from dlvr_plugin.tools.scoring.bootstrap import MIN_CLIPS
-from dlvr_plugin.tools.scoring.evaluation_file import Evaluation
+from dlvr_plugin.tools.scoring.evaluation_file import FILE_NAME, Evaluation, read_evaluation
 
 
 def format_evaluation(evaluation: Evaluation, style: Style) -> str:
@@ -79,3 +85,37 @@ def _intervals(evaluation: Evaluation) -> Table:
     labels = [metric['label'] for metric in evaluation['metrics'].values()]
     notes = [f'Confidence intervals over clips require at least {MIN_CLIPS} clips, got {num_clips}.']
     return Table(['95% interval (bootstrap)', 'resampled', *labels], rows, notes=notes * (num_clips < MIN_CLIPS))
+
+
+_FORMATS: dict[str, Callable[[Evaluation], str]] = {
+    'metrics.csv': format_csv,
+    'table.md': partial(format_evaluation, style='markdown'),
+    'table.tex': partial(format_evaluation, style='latex'),
+    FILE_NAME: format_json,
+}
+
+
+def check_folder(folder: Path) -> None:
+    """Raise FileExistsError if writing results to ``folder`` would overwrite a user's file or a modified output."""
+    if not _is_unlisted(folder):
+        for name in _FORMATS:
+            check_output(folder / name)
+
+
+def write_evaluation(folder: Path, evaluation: Evaluation) -> None:
+    """Write the evaluation results and tables to ``folder``, replacing any previous evaluation.
+
+    Raises:
+        FileExistsError: If an existing output file was not created by dlvr or has been edited.
+        OSError: If a file cannot be written.
+    """
+    contents = {folder / name: form(evaluation).encode() for name, form in _FORMATS.items()}
+    write_outputs(contents, keep_aside=_is_unlisted(folder))
+
+
+def _is_unlisted(folder: Path) -> bool:
+    """Return True for an evaluation whose files no manifest lists. They may have been edited, so they are kept."""
+    try:
+        return predates_manifests(folder) and bool(read_evaluation(folder))
+    except DataError:
+        return False

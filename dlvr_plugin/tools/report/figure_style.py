@@ -16,7 +16,7 @@ from matplotlib.text import Text
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem.outputs import write_outputs
-from dlvr_plugin.tools.report.latex_text import MATH
+from dlvr_plugin.tools.report.table_formats import MATH
 
 WIDTH = 7.0
 """Figure width in inches, spanning both columns of a paper."""

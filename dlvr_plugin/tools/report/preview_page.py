@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from dlvr_plugin.core.filesystem.files import write_atomic
-from dlvr_plugin.tools.report.page_template import data_for_page, fill_template, read_parts
+from dlvr_plugin.tools.report.report_page import data_for_page, fill_template, read_parts
 from dlvr_plugin.tools.restoration.preview import MARK, PAGE, PreviewFrame
 
 _SCRIPTS = ('helpers.js', 'viewer.js', 'wipe.js', 'preview.js')

@@ -1,6 +1,7 @@
-"""One-sentence summaries of how a method's metrics compare with a reference method."""
+"""Parses ``NAME@ITER`` and ``METHOD:REFERENCE``, and summarizes how a method compares with its reference."""
 
 import math
+import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
@@ -18,6 +19,25 @@ _ASPECTS: dict[Aspect, str] = {
     'sharpness': 'sharpness',
     'steadiness': 'temporal stability',
 }
+
+
+# Utilities for parsing checkpoint labels of the form NAME@ITER.
+# NAME is the name of a training run. ITER is the training iteration or, in a sweep, a hyperparameter value.
+
+
+class Checkpoint(NamedTuple):
+    """The run name and training iteration parsed from a ``NAME@ITER`` label."""
+
+    run: str
+    iteration: float | None  # can be fractional if a sweep names its configurations after loss weights
+
+
+def parse_checkpoint(name: str) -> Checkpoint:
+    """Split ``NAME@ITER`` into a run name and an iteration. For any other name, the iteration is None."""
+    match = re.fullmatch(r'(.+)@(\d*\.?\d+(?:e[-+]?\d{1,2})?)', name)
+    if match is None:
+        return Checkpoint(name, None)
+    return Checkpoint(match[1], int(match[2]) if match[2].isdigit() else float(match[2]))
 
 
 def second_metrics() -> list[str]:

@@ -1,4 +1,4 @@
-"""Profiles the first frames of a video to choose the backend and tiles, and to estimate speed and chunking error."""
+"""Estimates the memory and the speed of a job, and chooses its backend and tiles."""
 
 import gc
 import math
@@ -26,9 +26,14 @@ from dlvr_plugin.tools.engine.strategies import difference_of_chunks
 from dlvr_plugin.tools.engine.tiling import ALIGNMENT
 from dlvr_plugin.tools.restoration.job import VideoRestoration
 from dlvr_plugin.tools.restoration.journal import RestoreJournal
-from dlvr_plugin.tools.restoration.main_memory import tiling_bytes
 from dlvr_plugin.tools.restoration.scan import Scan
+from dlvr_plugin.tools.video_writing.encoder import Encoding, chroma_of_encoding
 
+HUGE_FRAME = 2 * 10**7
+"""Above this number of pixels, as at 8K, a job gives up some speed to save memory."""
+# In bytes per pixel. The encoders were measured at 1080p in 4:2:0, and are given for 8 bits.
+_RESTORED_FRAME, _OUTPUT_QUEUE = 30, 35
+_ENCODERS, _OTHER_ENCODER = {'x264': 175, 'x265': 225, 'av1': 300}, 55
 _ALWAYS_WHOLE = 2**16  # frames with up to this many pixels are never tiled automatically
 _PROBE = 128  # size of the crop that is used to measure memory per pixel
 _MEMORY_FRACTION = 0.7  # fraction of the free memory to use
@@ -40,6 +45,28 @@ _CHUNK_PROBE = 96  # size of the crop on which chunked and whole-clip inference 
 _TIMING_PIXELS, _TIMING_SECONDS = 10**6, 60
 _CLEAR_GAIN = 0.85  # timings are noisy, and a crop is not the whole frame
 _Result = TypeVar('_Result')
+
+
+def output_bytes(size: tuple[int, int], encoding: Encoding | None) -> int:
+    """Return the memory for converting, queueing and encoding frames of size (H, W)."""
+    pixels, encoder = math.prod(size), 0.0
+    if encoding is not None:
+        is_short = encoding.codec == 'x264' and encoding.saves_memory
+        encoder = _OTHER_ENCODER if is_short else _ENCODERS.get(encoding.codec, _OTHER_ENCODER)
+        encoder *= (1, 4 / 3, 2)[chroma_of_encoding(encoding)] * math.ceil(encoding.bit_depth / 8)
+    return int(pixels * (_OUTPUT_QUEUE + encoder))
+
+
+def tiling_bytes(engine: Engine, scan: Scan) -> int:
+    """Return the memory for the restored frames that wait until all of their tiles are finished."""
+    options, frames = engine.options, 0
+    if engine.way == 'chunks':
+        longest = max(end - begin for begin, end in pairwise(scan.scenes))
+        frames = min(options.window or options.chunk_frames + options.chunk_overlap, longest)
+    per_pixel = 3 * options.tile_bits / 8
+    if options.has_full_tiles and (tiles := engine.tiles(scan.size, options.tile, options.tile_overlap)):
+        per_pixel = 12 * sum(math.prod(tile.size) for tile in tiles) / math.prod(scan.size)
+    return int(math.prod(scan.size) * engine.scale**2 * (_RESTORED_FRAME + frames * per_pixel))
 
 
 def unless_rejected(probe: Callable[..., _Result], *args: Any) -> _Result | None:

@@ -25,8 +25,7 @@ from dlvr_plugin.core.platforms import IS_WINDOWS, relative_path
 from dlvr_plugin.runs.inference.strategies import SavedState
 from dlvr_plugin.stored.results import upgrade_plan
 from dlvr_plugin.tools.engine.engine import Runtime
-from dlvr_plugin.tools.restoration.scan import Scan
-from dlvr_plugin.tools.restoration.segments import Segment
+from dlvr_plugin.tools.restoration.scan import Scan, Segment
 
 ENDING = '.restoring'
 PLAN, _FORMAT, _FINISHING = 'plan.json', 2, 'finishing'

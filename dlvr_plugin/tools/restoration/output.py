@@ -16,17 +16,15 @@ from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import Kind
 from dlvr_plugin.core.errors import DataError, InUseError, InvalidValueError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
-from dlvr_plugin.core.filesystem.outputs import move_aside
+from dlvr_plugin.core.filesystem.outputs import has_stamp, has_video_stamp, move_aside, stamp_video
 from dlvr_plugin.core.filesystem.removal import remove_own
-from dlvr_plugin.core.filesystem.stamps import has_stamp, has_video_stamp, stamp_video
 from dlvr_plugin.core.platforms import rename
-from dlvr_plugin.data.clips.png_metadata import to_srgb, write_png
+from dlvr_plugin.data.clips.images import to_srgb, write_png
 from dlvr_plugin.data.video.probe import VideoInfo
 from dlvr_plugin.data.video.source import FrameSource
 from dlvr_plugin.tools.restoration.journal import Plan, RestoreJournal
-from dlvr_plugin.tools.restoration.output_checks import check_targets, earlier_frames
-from dlvr_plugin.tools.restoration.provenance import mark_of
-from dlvr_plugin.tools.restoration.segments import Segment
+from dlvr_plugin.tools.restoration.output_checks import check_targets, earlier_frames, mark_of
+from dlvr_plugin.tools.restoration.scan import Segment
 from dlvr_plugin.tools.video_writing.concat import Cut, check_container, join_segments
 from dlvr_plugin.tools.video_writing.encoder import (
     SEGMENT_SUFFIX,

@@ -1,16 +1,40 @@
-"""Safety checks that prevent ``dlvr restore`` from overwriting any file other than its own earlier outputs."""
+"""Tags the outputs of ``dlvr restore``, and prevents it from overwriting any other file."""
 
+import hashlib
+import json
 import os
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.outputs import check_output, earlier_output_error, foreign_file_error
 from dlvr_plugin.core.filesystem.removal import is_plain_file
-from dlvr_plugin.data.clips.own_outputs import read_mark
+from dlvr_plugin.data.clips.provenance import Mark, read_mark
 from dlvr_plugin.data.video.source import FrameSource
 from dlvr_plugin.tools.restoration.journal import RestoreJournal
+
+_INPUT_KEYS = ('input', 'time_base')
+_OUTPUT_KEYS = ('video_result', 'frames_result')
+
+
+# Provenance tags, which identify restored outputs by embedding hashes of the input and the options.
+# Videos store the hashes in the encoder tag of the video stream, the only field that MP4, MOV and Matroska all support.
+# PNG frames store them in the Software field.
+
+
+def mark_of(parameters: Mapping[str, Any], without: Sequence[str] = ()) -> Mark:
+    """Compute the provenance tag of an output from the job parameters and the excluded stream types (``without``)."""
+    of_input = {name: value for name, value in parameters.items() if name in _INPUT_KEYS}
+    options = {name: value for name, value in parameters.items() if name not in (*_INPUT_KEYS, *_OUTPUT_KEYS)}
+    if without:
+        options['without'] = list(without)
+    return Mark(_hash(of_input), _hash(options))
+
+
+def _hash(values: Mapping[str, Any]) -> str:
+    return hashlib.sha256(json.dumps(values, sort_keys=True).encode()).hexdigest()[:12]
 
 
 def is_result(path: Path) -> bool:

@@ -20,12 +20,14 @@ from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.tools.engine.engine import Engine
 from dlvr_plugin.tools.engine.model_files import LoadedModel
 from dlvr_plugin.tools.restoration.autotune import (
+    HUGE_FRAME,
     accepts_tiles,
     check_memory,
     choose_runtime,
     choose_tiles,
     measure_chunks,
     measure_seconds,
+    output_bytes,
     unless_rejected,
     with_runtime,
 )
@@ -37,14 +39,16 @@ from dlvr_plugin.tools.restoration.job import (
     result_size,
 )
 from dlvr_plugin.tools.restoration.journal import OvertakenError, Plan, RestoreJournal, differing, take_over
-from dlvr_plugin.tools.restoration.main_memory import HUGE_FRAME, output_bytes
 from dlvr_plugin.tools.restoration.output import Results, VideoSegments
 from dlvr_plugin.tools.restoration.output_checks import check_targets
 from dlvr_plugin.tools.restoration.progress import frame_progress, memory_taken, tell_size_and_time
-from dlvr_plugin.tools.restoration.scan import scan_video
-from dlvr_plugin.tools.restoration.segment_loop import count_kept, restore_segments, with_smaller_tiles
-from dlvr_plugin.tools.restoration.segments import plan_segments, share_of
-from dlvr_plugin.tools.restoration.workers import work_in_processes
+from dlvr_plugin.tools.restoration.scan import plan_segments, scan_video, share_of
+from dlvr_plugin.tools.restoration.segment_loop import (
+    count_kept,
+    restore_segments,
+    with_smaller_tiles,
+    work_in_processes,
+)
 
 _WAIT_SECONDS = 1.0
 _LONG_PIXELS = 2 * 10**7  # total pixels (ten 1080p frames) below which no time estimate is logged

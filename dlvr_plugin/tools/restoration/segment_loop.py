@@ -1,5 +1,6 @@
-"""The main inference loop, which restores video segments and saves progress so that it can resume mid-segment."""
+"""The inference loop, which restores segments and saves progress, in one process or in one per device."""
 
+import multiprocessing
 import time
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
@@ -8,35 +9,39 @@ from dataclasses import dataclass, replace
 from functools import partial
 from itertools import groupby, islice
 from pathlib import Path
+from typing import Any
 
 import cv2
 import numpy as np
 from torch import Tensor
 
-from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.errors import DataError, UserError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.filesystem.regular_files import read_regular
 from dlvr_plugin.core.filesystem.removal import remove_own
+from dlvr_plugin.core.platforms import ctrl_c_hidden_from_children
+from dlvr_plugin.core.system import explain_machine_error, is_out_of_memory
+from dlvr_plugin.core.user_modules import load_user_classes
+from dlvr_plugin.core.workers import end_with_parent, ignore_stop_signals
 from dlvr_plugin.data.clips.images import decode_image
 from dlvr_plugin.data.video.source import FrameSource, TimedImage
 from dlvr_plugin.runs.inference.strategies import SavedState, ScenePart, SceneRestorer
-from dlvr_plugin.tools.engine.engine import Engine, resize, to_image
+from dlvr_plugin.tools.engine.engine import Engine, EngineOptions, resize, to_image
+from dlvr_plugin.tools.engine.model_files import LoadedModel, load_generator
 from dlvr_plugin.tools.engine.tiling import ALIGNMENT
+from dlvr_plugin.tools.restoration.autotune import HUGE_FRAME
 from dlvr_plugin.tools.restoration.journal import Plan, RestoreJournal, read_state, write_state
-from dlvr_plugin.tools.restoration.main_memory import HUGE_FRAME
 from dlvr_plugin.tools.restoration.output import Results
-from dlvr_plugin.tools.restoration.scan import parts_of
-from dlvr_plugin.tools.restoration.segments import Segment
+from dlvr_plugin.tools.restoration.scan import Segment, parts_of, share_of
 from dlvr_plugin.tools.restoration.threads import done_behind, made_ahead
 
 _STATE = '.state'
-
 _READ_AHEAD, _WAITING = 8, 4  # queue sizes before and after the network, in frames
 _LONG_SECONDS = 20.0  # if a segment takes longer, its frames are also saved individually until it is complete
 _STATE_SECONDS = 30.0  # interval at which the hidden state is saved with those frames
-
 _SHRINK = 0.7  # factor for the tile size, which halves the area
 _DEFAULT_OVERLAP = 32  # measuring the overlap would also need memory
+_POLL_SECONDS = 0.2
 
 
 class KeptFrames:
@@ -294,3 +299,86 @@ def with_smaller_tiles(plan: Plan, journal: RestoreJournal, *, overlap: int | No
     smaller = replace(plan, tile=side, tile_overlap=overlap, scenes=sorted(scenes), segments=segments)
     journal.write_plan(smaller)
     return smaller
+
+
+def work_in_processes(
+    results: Results,
+    options: EngineOptions,
+    model: LoadedModel,
+    *,
+    devices: Sequence[str],
+    share: tuple[int, int],
+    on_frame: Callable[[int], None],
+) -> None:
+    """Restore the segments assigned to this command in parallel, using one worker process per device.
+
+    Errors that ``restore_segments`` raises in a worker are re-raised in the calling process.
+
+    Raises:
+        RuntimeError: A worker process died.
+        UserError: A worker failed because of an invalid input or option.
+    """
+    context = multiprocessing.get_context('spawn')
+    messages: Any = context.SimpleQueue()
+    number, count = share
+    shares = [(number * len(devices) + index, count * len(devices)) for index in range(len(devices))]
+    plain = replace(model, generator=None)  # type: ignore[arg-type]  # each process loads its own
+    processes = [
+        context.Process(
+            target=_work,
+            args=(results, options, replace(plain, onnx_devices=model.onnx_devices[index:]), device, own, messages),
+            daemon=True,
+        )
+        for index, (device, own) in enumerate(zip(devices, shares, strict=True))
+    ]
+    with ctrl_c_hidden_from_children():
+        for process in processes:
+            process.start()
+    try:
+        num_ended = 0
+        while num_ended < len(processes):
+            while not messages.empty():
+                message = messages.get()
+                if isinstance(message, int):
+                    on_frame(message)
+                elif message is None:
+                    num_ended += 1
+                else:
+                    raise message
+            for process in processes:
+                if process.exitcode:
+                    raise RuntimeError(
+                        f'A worker process died with exit code {process.exitcode}. It probably ran out of memory.'
+                    )
+            time.sleep(_POLL_SECONDS)
+    finally:
+        for process, own in zip(processes, shares, strict=True):
+            process.terminate()
+            process.join()
+            results.discard_parts(share_of(results.plan.segments, *own))
+
+
+def _work(
+    results: Results, options: EngineOptions, model: LoadedModel, device: str, share: tuple[int, int], messages: Any
+) -> None:
+    """Restore the segments assigned to one worker process, and report progress and errors to the parent process."""
+    ignore_stop_signals()
+    end_with_parent()
+    try:
+        load_user_classes(model.imports)
+        engine = Engine(
+            load_generator(model.file, network=model.network, onnx_device=next(iter(model.onnx_devices), None)),
+            replace(options, device=device),
+        )
+        restore_segments(results, share_of(results.plan.segments, *share), engine=engine, on_frame=messages.put)
+    except (UserError, OSError) as error:
+        messages.put(error)
+    except Exception as error:
+        if is_out_of_memory(error):
+            messages.put(MemoryError(str(error)))
+        elif problem := explain_machine_error(error):
+            messages.put(UserError(problem))
+        else:
+            raise
+    else:
+        messages.put(None)

@@ -1,4 +1,4 @@
-"""Chooses the validation split, crop size and degradation for generated option files."""
+"""Chooses the validation clips, crop size and degradation for generated option files."""
 
 import math
 import re
@@ -7,6 +7,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+import cv2
+import numpy as np
 import yaml
 
 from dlvr_plugin.core.basicsr_api import get_logger
@@ -20,9 +22,11 @@ from dlvr_plugin.data.clips.images import image_bytes, read_size
 from dlvr_plugin.data.preparation.build import prepare_store
 from dlvr_plugin.data.preparation.items import Processing
 from dlvr_plugin.data.realistic import RealisticDegradation
-from dlvr_plugin.data.realistic.stored_copies import StoredCopy
-from dlvr_plugin.tools.scaffold.held_out import choose_clip, find_missing_quality
+from dlvr_plugin.data.realistic.degradation import StoredCopy
 
+_NUM_CANDIDATES = 16
+_SIDE = 160  # pixels; downscaling removes noise, which would count as both detail and motion
+_FAINTEST = 0.1  # gray levels
 _LARGEST_CROP = 128  # the crop size in the paper
 _STEP = 16  # EDVR requires ground-truth sizes that are multiples of this, at scale 4 and at scale 1
 _MOST_VALIDATION_IMAGES = 8
@@ -37,6 +41,35 @@ _PERCEPTUAL_METRICS = """\
       type: calculate_lpips
       weights: ~  # or a local copy of torchvision's AlexNet weights"""
 _TEMPORAL_METRICS = '    tof:  # measures flicker and motion errors; lower is better\n      type: calculate_tof\n'
+
+
+def choose_clip(store: ClipStore, names: Sequence[str], num_frames: int) -> str:
+    """Return the last candidate that has at least a third of the typical detail and motion in its first frames."""
+    candidates = names[:: -(len(names) // _NUM_CANDIDATES + 1)]
+    scores = {name: _detail_and_motion(store, name, num_frames) for name in candidates}
+    if not (lively := {name: each for name, each in scores.items() if min(each) >= _FAINTEST}):
+        return max(scores, key=lambda name: scores[name][0] >= _FAINTEST)
+    typical = [statistics.median(values) for values in zip(*lively.values(), strict=True)]
+    return max(lively, key=lambda name: min(*np.divide(lively[name], typical), 1 / 3))
+
+
+def find_missing_quality(store: ClipStore, name: str, num_frames: int) -> str | None:
+    """Return 'detail' or 'motion' if the first frames of a clip have almost none."""
+    detail, motion = _detail_and_motion(store, name, num_frames)
+    return 'detail' if detail < _FAINTEST else 'motion' if motion < _FAINTEST else None
+
+
+def _detail_and_motion(store: ClipStore, name: str, num_frames: int) -> tuple[float, float]:
+    clip = store.clips[name]
+    length = min(len(clip.frames), num_frames)
+    try:
+        images = [store.read(clip, index) for index in (length // 4, 3 * length // 4)]
+    except DataError:  # the dataset reports it if the clip is used
+        return 0, 0
+    size = [min(side, _SIDE) for side in images[0].shape[1::-1]]
+    frames = np.stack([cv2.resize(each, size, interpolation=cv2.INTER_AREA).mean(2) for each in images])
+    detail = np.quantile(np.abs(np.diff(frames)), 0.75, axis=(1, 2)).min()  # text on black covers too few pixels
+    return float(detail), float(np.abs(frames[1] - frames[0]).mean())
 
 
 @dataclass(frozen=True)

@@ -12,13 +12,11 @@ from typing import Any
 from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.registries import ARCH_REGISTRY, DATASET_REGISTRY, LOSS_REGISTRY, METRIC_REGISTRY, MODEL_REGISTRY
 from dlvr_plugin.core.typed_values import as_yaml, words_for
-from dlvr_plugin.options.basicsr_models import declared_of
-from dlvr_plugin.options.declare import declared_by, section_of
+from dlvr_plugin.options.basicsr_classes import declared_of
 from dlvr_plugin.options.registered import IMAGE_ARGUMENTS
 from dlvr_plugin.options.run import run_options
-from dlvr_plugin.options.run_options import RunOptions
-from dlvr_plugin.options.sections import NOT_DECLARED, JsonSchema, Option, Section
-from dlvr_plugin.options.validation_options import ValidationOptions
+from dlvr_plugin.options.run_options import RunOptions, ValidationOptions
+from dlvr_plugin.options.sections import NOT_DECLARED, JsonSchema, Option, Section, declared_by, section_of
 
 _INTRODUCTION = """# Option reference
 

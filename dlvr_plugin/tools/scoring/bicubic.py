@@ -12,7 +12,7 @@ from dlvr_plugin.core.filesystem.outputs import check_not_input, write_outputs
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.data.clips.images import image_bytes
-from dlvr_plugin.tools.scoring.frame_sizes import scale_to_truth, size_of
+from dlvr_plugin.tools.scoring.clip_matching import scale_to_truth, size_of
 
 imresize = from_basicsr('utils.matlab_functions', 'imresize')
 

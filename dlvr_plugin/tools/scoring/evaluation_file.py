@@ -1,7 +1,8 @@
-"""The ``metrics.json`` format, which stores the per-frame results and the protocol of an evaluation."""
+"""The ``metrics.json`` format with the results and the protocol of an evaluation, and its method names."""
 
+import functools
 import math
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, cast
 
@@ -10,24 +11,53 @@ from typing_extensions import NotRequired, TypedDict  # pydantic only supports t
 from dlvr_plugin.core.declarations import Length, Range
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.regular_files import read_json
+from dlvr_plugin.core.typed_values import describe
 from dlvr_plugin.data.video.reading import VideoReading
 from dlvr_plugin.metrics.spec import Direction
+from dlvr_plugin.options.arguments import split_named_path
 from dlvr_plugin.stored.results import upgrade_evaluation
-from dlvr_plugin.tools.scoring.evaluation_check import read_content
+
+if TYPE_CHECKING:
+    from pydantic import TypeAdapter
 
 FILE_NAME = 'metrics.json'
 FORMAT = 1
-
 GROUND_TRUTH = 'GT'
 """Name of the ground truth in figures and reports. Methods cannot use this name."""
-
 INPUT, ENLARGED_INPUT = 'Input', 'Input (bicubic)'
 """Names of the low-quality input at its original and upscaled size. Reserved if the evaluation has an input."""
-
-
 Count = Annotated[int, Range(minimum=1, maximum=2**31 - 1)]
 Value = Annotated[float, Range(minimum=-math.inf)]
 """Any number, including infinity, which is the PSNR of identical frames."""
+
+
+def read_content(content: Any, kind: Any, *, is_strict: bool = True) -> Any:
+    """Return decoded JSON data parsed as the type ``kind``, or raise DataError if it does not match.
+
+    ``is_strict`` disables coercion, such as from strings to numbers. Types declared as strict are never coerced.
+
+    >>> read_content({'a': [1, 'x']}, dict[str, list[int]])
+    Traceback (most recent call last):
+    ...
+    dlvr_plugin.core.errors.DataError: a.1: Input should be a valid integer, got 'x' (a string)
+    """
+    from pydantic import ValidationError  # slow to import, and not needed for --help
+
+    try:
+        return _adapter(kind).validate_python(content, strict=is_strict or None)
+    except ValidationError as error:
+        problem = error.errors(include_url=False)[0]
+        got = '' if problem['type'] == 'missing' else f', got {describe(problem["input"])}'
+        message = f'{".".join(map(str, problem["loc"]))}: {problem["msg"]}{got}'.removeprefix(': ')
+        raise DataError(message.encode(errors='backslashreplace').decode()) from error  # escapes lone surrogates
+
+
+@functools.cache
+def _adapter(kind: Any) -> 'TypeAdapter[Any]':
+    from pydantic import TypeAdapter
+
+    return TypeAdapter(kind)
+
 
 if TYPE_CHECKING:
     Mean = float
@@ -200,3 +230,22 @@ def check_evaluation(content: Any) -> None:
         means = [method['mean'], method.get('intervals', metrics), *(result['mean'] for result in clips.values())]
         if found != lengths or any(each.keys() != metrics.keys() for each in means):
             raise DataError(f'methods.{name} does not have values for exactly the listed clips, frames and metrics')
+
+
+def parse_results(items: Sequence[str]) -> dict[str, Path]:
+    """Parse ``NAME=DIR`` arguments into a dictionary. The folders need not exist."""
+    folders: dict[str, Path] = {}
+    for item in items:
+        name, folder = split_named_path(item)
+        if '=' not in item:
+            raise InvalidValueError(f'--results: expected NAME=DIR, such as ours=results/ours, got {item!r}.')
+        if not name.strip() or not folder:
+            raise InvalidValueError(f'--results: empty {"folder" if name.strip() else "name"} in {item!r}.')
+        if name.strip() in folders:
+            raise InvalidValueError(f'--results: duplicate name {name.strip()!r}. Use a unique name for each folder.')
+        if name.strip() == GROUND_TRUTH:
+            raise InvalidValueError(
+                f'--results: the name {GROUND_TRUTH} is reserved for the ground truth. Choose a different name.'
+            )
+        folders[name.strip()] = Path(folder)
+    return folders

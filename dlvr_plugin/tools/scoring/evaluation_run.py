@@ -1,28 +1,31 @@
-"""Evaluation of clips restored by one or more methods, with or without ground truth."""
+"""Evaluation of restored clips, and the ``dlvr evaluate`` command that repeats the scores of a test."""
 
 import os
 import platform
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import asdict, replace
+from functools import partial
 from itertools import product
 from pathlib import Path
+from typing import Any
 
 import torch
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import DataError, InvalidValueError
+from dlvr_plugin.core.platforms import format_command
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.workers import load_items
 from dlvr_plugin.data.clips.clip_reader import ClipReader
+from dlvr_plugin.data.video.reading import VideoReading
 from dlvr_plugin.metrics import METRICS
-from dlvr_plugin.metrics.spec import check_metrics, check_references
-from dlvr_plugin.metrics.weights import MetricNetwork
-from dlvr_plugin.runs.evaluation.averages import mean_over_clips
-from dlvr_plugin.runs.evaluation.measuring import measurements_of
+from dlvr_plugin.metrics.spec import MetricNetwork, check_metrics, check_references
+from dlvr_plugin.options.run_options import ValidationOptions
+from dlvr_plugin.runs.evaluation.measuring import mean_over_clips, measurements_of
 from dlvr_plugin.runs.evaluation.protocol import Protocol
 from dlvr_plugin.tools.scoring.bootstrap import bootstrap_intervals
-from dlvr_plugin.tools.scoring.clip_matching import Match, Reference, match_clips
-from dlvr_plugin.tools.scoring.compared_clips import ComparedClips, stored_reading
+from dlvr_plugin.tools.scoring.clip_matching import Match, Reference, check_sizes, match_clips
+from dlvr_plugin.tools.scoring.compared_clips import ComparedClips, pair_clips, stored_reading
 from dlvr_plugin.tools.scoring.evaluation_file import (
     FORMAT,
     GROUND_TRUTH,
@@ -35,13 +38,20 @@ from dlvr_plugin.tools.scoring.evaluation_file import (
     MetricEntry,
     check_method_names,
 )
-from dlvr_plugin.tools.scoring.frame_sizes import check_sizes
-from dlvr_plugin.tools.scoring.journal import Journal, digest_of, value_key, versions_of_metric, versions_of_packages
-from dlvr_plugin.tools.scoring.parts import Part, PartMeasures, measure_frames, plan_parts
+from dlvr_plugin.tools.scoring.parts import (
+    Journal,
+    Part,
+    PartMeasures,
+    digest_of,
+    measure_frames,
+    plan_parts,
+    value_key,
+    versions_of_metric,
+    versions_of_packages,
+)
 
 _READING = 2  # version of the frame decoding; increment it on any change to invalidate cached values
 _PACKAGES = ('dlvr_plugin', 'basicsr', 'lpips', 'numpy', 'opencv-python', 'torch')
-
 Hashes = dict[str, dict[str, str]]  # file digests by clip and file name
 ValuesByClip = dict[str, dict[str, list[float | None]]]  # per-frame values by clip and metric
 ValueKeys = dict[tuple[str, str, str, range], str]  # journal keys by method, metric, clip and frame range
@@ -315,3 +325,44 @@ class EvaluationRun:
     def _versions(self) -> dict[str, str]:
         tools = {name: version() for spec in self.specs.values() for name, version in spec.tool_versions.items()}
         return {'python': platform.python_version(), **versions_of_packages(_PACKAGES), **tools}
+
+
+def suggest_evaluation(opt: dict[str, Any], options: dict[str, Any], results: Path) -> str:
+    """Return the ``dlvr evaluate`` command with the test's protocol, or the reason why it would reject the results."""
+    flag, root = ('--gt', options['dataroot_gt']) if options.get('dataroot_gt') else ('--input', options['dataroot_lq'])
+    name = opt['name'].replace('=', '_')
+    name = name.lower() if name in (GROUND_TRUTH, INPUT) else name
+    val = ValidationOptions.from_section(opt['val'])
+    protocol = Protocol(skip_frames=val.skip_frames, nan=val.nan, **_psnr_settings(opt['val']))
+    allow_cut = bool(options.get('allow_cut_videos'))
+    try:
+        reference = ComparedClips(Path(root).expanduser(), allow_cut_videos=allow_cut, reading=VideoReading())
+        restored = ComparedClips(results)
+        pair_clips([reference, restored])
+        clips = restored.names if len(restored.names) < len(reference.names) else []
+        gt, lq = (reference, None) if flag == '--gt' else (None, reference)
+        check = partial(
+            EvaluationRun, gt, {name: restored}, metrics=['sharpness'], lq=lq, protocol=protocol, clips=clips
+        )
+        try:
+            match = check(match='name').match
+        except DataError:  # results are named after the input frames, or numbered
+            match = check(match='order').match
+    except DataError as error:
+        return f'dlvr evaluate cannot compare these frames with {root}: {error}'
+    words = [flag, root, '--results', f'{name}={results}', *(['--clips', *clips] if clips else [])]
+    for key, value in asdict(protocol).items():
+        if value != getattr(Protocol, key):
+            words += [f'--{key.replace("_", "-")}', value]
+    words += ['--match', match] * (match != 'name') + ['--allow-cut-videos'] * allow_cut
+    out = results.parents[1] / 'evaluation' / (options['name'] if len(opt['datasets']) > 1 else '')
+    return f'Next: {format_command("dlvr", "evaluate", *words, "--out", out)}'
+
+
+def _psnr_settings(val: dict[str, Any]) -> dict[str, Any]:
+    """Return the border and color space of the test's first PSNR metric, so that the evaluation reproduces it."""
+    for metric in (val.get('metrics') or {}).values():
+        if metric['type'] in ('calculate_psnr', 'calculate_psnr_fast'):
+            color_space = 'y' if metric.get('test_y_channel') else 'rgb'
+            return {'crop_border': metric.get('crop_border', Protocol.crop_border), 'color_space': color_space}
+    return {}

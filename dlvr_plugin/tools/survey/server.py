@@ -1,6 +1,9 @@
 """Web server for a user study. It serves pages and images, and saves each answer before acknowledging it."""
 
 import sqlite3
+import time
+from collections import OrderedDict
+from collections.abc import Callable
 from pathlib import Path
 
 from starlette.applications import Starlette
@@ -11,12 +14,11 @@ from starlette.responses import FileResponse, HTMLResponse, JSONResponse, Respon
 from starlette.routing import Route
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.tools.survey.answer_record import MOST_BYTES, parse_json, read_answer
-from dlvr_plugin.tools.survey.answers import AnswerStore, Progress
-from dlvr_plugin.tools.survey.page_template import build_page
-from dlvr_plugin.tools.survey.rate_limit import RateLimit
+from dlvr_plugin.tools.survey.answers import MOST_BYTES, AnswerStore, Progress, parse_json, read_answer
+from dlvr_plugin.tools.survey.pages import build_page
 from dlvr_plugin.tools.survey.study import FRAMES, SITE, Participant
 
+_MAX_BUCKETS = 10_000  # bounds memory use regardless of the number of clients
 _HEADERS = {
     'X-Content-Type-Options': 'nosniff',
     'X-Frame-Options': 'DENY',
@@ -25,6 +27,30 @@ _HEADERS = {
     'X-Robots-Tag': 'noindex',
 }
 _MEDIA_TYPES = {'.png': 'image/png', '.webp': 'image/webp'}
+
+
+class RateLimit:
+    """Token bucket rate limiter with a sustained rate of ``per_second`` requests and a burst size of ``burst``.
+
+    >>> limit = RateLimit(per_second=1, burst=2, clock=lambda: 0.0)
+    >>> [limit.allows('somebody') for _ in range(3)]
+    [True, True, False]
+    """
+
+    def __init__(self, *, per_second: float, burst: float, clock: Callable[[], float] = time.monotonic) -> None:
+        self.per_second, self.burst, self._clock = per_second, burst, clock
+        self._buckets: OrderedDict[str, tuple[float, float]] = OrderedDict()  # name -> (tokens left, update time)
+
+    def allows(self, name: str) -> bool:
+        """Return True and consume a token if the client is within its rate limit."""
+        left, since = self._buckets.get(name, (self.burst, 0.0))
+        left = min(self.burst, left + (self._clock() - since) * self.per_second)
+        passes = left >= 1
+        self._buckets[name] = (left - passes, self._clock())
+        self._buckets.move_to_end(name)
+        while len(self._buckets) > _MAX_BUCKETS:
+            self._buckets.popitem(last=False)
+        return passes
 
 
 class SurveyServer:

@@ -16,7 +16,7 @@ from typing import Annotated, Literal, NamedTuple
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, Range, check_fields
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import read_json, read_regular
-from dlvr_plugin.tools.scoring.evaluation_check import read_content
+from dlvr_plugin.tools.scoring.evaluation_file import read_content
 
 STUDY, SITE, FRAMES = 'study.json', 'site', 'frames'
 FORMAT = 1

@@ -1,4 +1,4 @@
-"""Formatting of user study results as plain text, CSV, Markdown and LaTeX.
+"""The results of a user study as tables and as a figure.
 
 The Markdown and LaTeX tables follow the layout of Tables 3 and 8 in the paper.
 """
@@ -6,21 +6,38 @@ The Markdown and LaTeX tables follow the layout of Tables 3 and 8 in the paper.
 from collections import Counter
 from collections.abc import Sequence
 
+from matplotlib.axes import Axes
+from matplotlib.figure import Figure
+
+from dlvr_plugin.tools.report.figure_style import (
+    COLORS,
+    FONT_SIZE,
+    WIDTH,
+    add_text,
+    as_label,
+    figure_style,
+    fit_texts,
+    new_figure,
+)
 from dlvr_plugin.tools.report.table_formats import Style, Table, format_csv_rows, render
 from dlvr_plugin.tools.survey.answers import StoredAnswer
-from dlvr_plugin.tools.survey.preference import (
+from dlvr_plugin.tools.survey.study import Mode, Study
+from dlvr_plugin.tools.survey.tally import (
+    Group,
     Interval,
+    Reason,
     Score,
+    Tally,
     agreement,
     binomial_p_value,
     bradley_terry,
+    count_wins,
     exact_interval,
+    expected_choice,
+    list_exclusions,
 )
-from dlvr_plugin.tools.survey.study import Mode, Study
-from dlvr_plugin.tools.survey.tally import Group, Reason, Tally, count_wins, expected_choice, list_exclusions
 
 MODE_NAMES: dict[Mode, str] = {'toggle': 'toggle view', 'side': 'side by side'}
-
 _REASONS: dict[Reason, str] = {
     'failed check': 'for failed attention checks',
     'too quick': 'for a short response time',
@@ -28,6 +45,13 @@ _REASONS: dict[Reason, str] = {
 }
 _ALL, _MEAN = 'all', 'Avg'
 _NONE = '–'
+_SCREEN = ('width', 'height', 'window_width', 'window_height', 'pixel_ratio')
+_COLUMNS = [
+    *('participant', 'turn', 'kind', 'mode', 'clip', 'frame', 'a', 'b', 'choice', 'preferred', 'seconds', 'switches'),
+    *(f'screen_{name}' for name in _SCREEN),
+    *('scale', 'language', 'received', 'expected', 'excluded'),
+]
+_ROW, _TITLE, _BOTTOM, _LEFT, _RIGHT = 0.22, 0.32, 0.42, 1.3, 0.9  # inches
 
 
 def format_results(study: Study, tally: Tally, style: Style) -> str:
@@ -70,14 +94,6 @@ def format_csv(study: Study, answers: Sequence[StoredAnswer]) -> str:
         row += [record['language'], f'{answer.received:.3f}']
         rows.append([*row, expected_choice(study, comparison, turn), exclusion])
     return format_csv_rows(rows)
-
-
-_SCREEN = ('width', 'height', 'window_width', 'window_height', 'pixel_ratio')
-_COLUMNS = [
-    *('participant', 'turn', 'kind', 'mode', 'clip', 'frame', 'a', 'b', 'choice', 'preferred', 'seconds', 'switches'),
-    *(f'screen_{name}' for name in _SCREEN),
-    *('scale', 'language', 'received', 'expected', 'excluded'),
-]
 
 
 def _notes(study: Study, tally: Tally) -> list[str]:
@@ -169,3 +185,44 @@ def format_p_value(value: float) -> str:
 def _percent_of(count: int, total: int) -> str:
     interval = exact_interval(count, total)
     return f'{100 * count / total:.1f}% (95% CI: {_format_interval(interval)})'
+
+
+def draw_preferences(tally: Tally) -> Figure:
+    """Plot how often the first method of each pair was preferred, both per clip and overall.
+
+    The figure has one panel for each method pair and presentation mode.
+    """
+    groups = tally.groups
+    heights = [_ROW * (len(group.clips) + 1) for group in groups]
+    with figure_style():
+        figure = new_figure(sum(heights) + len(groups) * (_TITLE + _BOTTOM))
+        top = 0.0
+        for group, height in zip(groups, heights, strict=True):
+            title = f'{group.pair[0]} preferred to {group.pair[1]}, {MODE_NAMES[group.mode]}'
+            text = add_text(figure, WIDTH / 2, top + 0.1, title, fontsize=FONT_SIZE)
+            fit_texts([text], WIDTH - 0.2)
+            total_height = figure.get_size_inches()[1]
+            bottom = 1 - (top + _TITLE + height) / total_height
+            axes = figure.add_axes((_LEFT / WIDTH, bottom, (WIDTH - _LEFT - _RIGHT) / WIDTH, height / total_height))
+            _fill(axes, group)
+            fit_texts(axes.get_yticklabels(), _LEFT - 0.1)
+            top += _TITLE + height + _BOTTOM
+    return figure
+
+
+def _fill(axes: Axes, group: Group) -> None:
+    lines: Sequence[str | None] = [None, *reversed(group.clips)]
+    for y, clip in enumerate(lines):
+        num_first, num_votes = group.count(clip)
+        axes.text(101, y, f' n = {num_votes}', va='center', fontsize=FONT_SIZE - 1)
+        if not num_votes:
+            continue
+        share, bounds = 100 * num_first / num_votes, [100 * bound for bound in exact_interval(num_first, num_votes)]
+        color = COLORS[1] if clip is None else COLORS[0]
+        axes.plot(bounds, [y, y], color=color, linewidth=1.2, solid_capstyle='butt')
+        axes.plot([share], [y], 'D' if clip is None else 'o', color=color, markersize=4)
+    axes.axvline(50, color='0.5', linewidth=0.7, linestyle='--', zorder=0)
+    axes.set(xlim=(0, 100), ylim=(-0.6, len(lines) - 0.4), xlabel='preference rate (%) with 95% confidence interval')
+    axes.set_yticks(range(len(lines)), [as_label(clip or 'all') for clip in lines])
+    axes.grid(axis='x')
+    axes.spines[['top', 'right']].set_visible(False)

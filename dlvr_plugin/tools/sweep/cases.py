@@ -1,8 +1,10 @@
-"""Utilities for expanding a sweep file into configurations (cases) and individual training runs."""
+"""Expands a sweep file into cases and runs, and tracks the file and line of each option."""
 
+import copy
 import itertools
+import re
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
@@ -11,19 +13,137 @@ from dlvr_plugin.core.choices import COLOR_INIT_SCALE
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.typed_values import as_yaml
 from dlvr_plugin.data.clips.clip_folders import log_once
-from dlvr_plugin.options.problems import KeyPath, OptionsError
-from dlvr_plugin.options.yaml_reader import Document, read_file
+from dlvr_plugin.options.yaml_reader import Document, KeyPath, OptionsError, dotted, read_file, value_at
 from dlvr_plugin.stored.results import pin_recipes
 from dlvr_plugin.tools.scoring.evaluation_file import GROUND_TRUTH
-from dlvr_plugin.tools.sweep.option_changes import ChangedOptions
-from dlvr_plugin.tools.sweep.slugs import choose_slugs
+from dlvr_plugin.tools.scoring.parts import digest_of
 from dlvr_plugin.tools.sweep.sweep_file import SweepFile
 from dlvr_plugin.tools.sweep.sweep_folder import FILE_NAME, Case, Measure, Run, Sweep, read_sweep
 
+_LONGEST = 60
+_RUN_BEFORE = re.compile(r'\{([^{}:]+)\}')  # does not match frame name templates such as ``{}`` and ``{:08d}``
 _LONGEST_NAME = 120
 _COLOR = ('network_t', 'color_init_scale')
 Changes = tuple[KeyPath, KeyPath]
 """An override: the option key to set, or () for a mapping of overrides, and the key of its value in the sweep file."""
+
+
+def choose_slugs(names: Sequence[str], recorded: Sweep | None = None) -> dict[str, str]:
+    """Return a file name for each case name that is unique even on case-insensitive file systems.
+
+    Colliding names get a hash. The cases of the ``recorded`` sweep keep their folders if others are added or removed.
+
+    >>> choose_slugs(['w/o T', 'Ours+', 'Ours'])
+    {'w/o T': 'w-o-T', 'Ours+': 'Ours-f8dee0f715', 'Ours': 'Ours'}
+    """
+    # 'debug' in a run's name would enable BasicSR's debug mode.
+    plain = {name: re.sub(r'[^\w.]+', '-', name)[:_LONGEST].strip('-.').replace('debug', 'Debug') for name in names}
+    known = (*recorded.before, *recorded.cases) if recorded else ()
+    slugs = {case.name: case.slug for case in known if case.name in plain}
+    retired = {run.name[len(recorded.name) + 1 :].rpartition('_')[0] for run in recorded.retired} if recorded else ()
+    counts, taken = Counter(map(str.casefold, plain.values())), {'', *map(str.casefold, slugs.values())}
+    for name, slug in plain.items():
+        hashed = f'{slug}-{digest_of(name)[:10]}'.lstrip('-')
+        is_free = slug.casefold() not in taken and (slug == name or counts[slug.casefold()] == 1 or slug in retired)
+        taken.add(slugs.setdefault(name, slug if is_free and hashed not in retired else hashed).casefold())
+    return slugs
+
+
+class ChangedOptions:
+    """A copy of the base options with sweep overrides applied.
+
+    Args:
+        base: The parsed base option file. It is copied, not modified.
+        name: Display name to use in error messages.
+        folders: Mapping from prerequisite run names to experiment folders, used to expand ``{NAME}`` placeholders.
+        seed: Value of the ``{seed}`` placeholder. A prerequisite run named "seed" takes precedence.
+
+    Attributes:
+        document: The merged options, including the file and line where each key was last set.
+        awaited: A ``(key, run_name)`` pair for each option that refers to the output of a prerequisite run.
+    """
+
+    def __init__(self, base: Document, name: str, folders: Mapping[str, str], seed: int | None = None) -> None:
+        self.document = Document(name, copy.deepcopy(base.value), dict(base.places))
+        self.awaited: list[tuple[KeyPath, str]] = []
+        self._folders, self._seed = folders, seed
+
+    @property
+    def needs(self) -> list[str]:
+        """Names of the earlier runs, such as pretraining, whose outputs these options depend on."""
+        return list(dict.fromkeys(name for _, name in self.awaited))
+
+    def find(self, key: KeyPath) -> Any:
+        """Return the value at a key path, or None if it is missing."""
+        return value_at(self.document.value, key)
+
+    def set(self, key: KeyPath, value: Any, place: str) -> None:
+        """Set a single option. See ``Document.set``."""
+        self.document.set(key, value, place)
+        self.awaited = [each for each in self.awaited if each[0][: len(key)] != key]
+
+    def remove(self, key: KeyPath) -> None:
+        """Remove an option if it is present."""
+        section = self.find(key[:-1])
+        if isinstance(section, dict):
+            section.pop(key[-1], None)
+
+    def apply(self, changes: Mapping[Any, Any] | None, source: Document, where: KeyPath, into: KeyPath = ()) -> None:
+        """Recursively merge overrides into the options.
+
+        If an override changes the ``type`` of a nested mapping, the whole mapping is replaced instead of merged.
+
+        Args:
+            changes: Overrides with nested or dotted keys.
+            source: The parsed sweep file, used for error reporting.
+            where: Key path of ``changes`` in the sweep file.
+            into: Key path of the options to merge into. Defaults to the top level.
+        """
+        for name, value in (changes or {}).items():
+            at, key = (*where, name), (*into, *str(name).split('.'))
+            if not all(key):
+                raise OptionsError(f'{source.place(at)}: {dotted(at)}: {name!r} is not a valid option key.')
+            old = self.find(key)
+            if (
+                isinstance(value, dict)
+                and isinstance(old, dict)
+                and value.get('type', old.get('type')) == old.get('type')
+            ):
+                self.apply(value, source, at, key)
+            else:
+                self.assign(key, value, source, at)
+
+    def assign(self, key: KeyPath, value: Any, source: Document, at: KeyPath) -> None:
+        """Set an option to a value from the sweep file, expanding ``{NAME}`` and ``{seed}`` placeholders."""
+        awaited: list[tuple[KeyPath, str]] = []
+        self.set(key, self._fill(value, source, at, key, awaited), source.place(at))
+        self.awaited += awaited
+
+    def _fill(self, value: Any, source: Document, at: KeyPath, key: KeyPath, awaited: list[tuple[KeyPath, str]]) -> Any:
+        """Return a copy of a value with its ``{NAME}`` and ``{seed}`` placeholders expanded."""
+        if isinstance(value, dict):
+            return {name: self._fill(each, source, (*at, name), (*key, name), awaited) for name, each in value.items()}
+        if isinstance(value, list):
+            entries = enumerate(value)
+            return [self._fill(each, source, (*at, index), (*key, index), awaited) for index, each in entries]
+        if not isinstance(value, str):
+            return value
+
+        def folder_of(match: re.Match[str]) -> str:
+            name = match[1]
+            if name not in self._folders:
+                if name == 'seed' and self._seed is not None:
+                    return str(self._seed)
+                known = f' Available runs: {", ".join(self._folders) or "none"}.'
+                hint = nearest(name, self._folders) or known
+                raise OptionsError(
+                    f"{source.place(at)}: {dotted(at)}: {match[0]} does not refer to an earlier run in the 'before' "
+                    f'section.{hint}'
+                )
+            awaited.append((key, name))
+            return self._folders[name]
+
+        return _RUN_BEFORE.sub(folder_of, value)
 
 
 @dataclass(frozen=True)

@@ -11,21 +11,17 @@ from pathlib import Path
 from typing import Any
 
 from dlvr_plugin.core.errors import DataError, UserError
-from dlvr_plugin.data.clips.own_outputs import skip_restored
+from dlvr_plugin.data.clips.provenance import skip_restored
 from dlvr_plugin.metrics import METRICS
-from dlvr_plugin.metrics.spec import MetricSpec
-from dlvr_plugin.metrics.weights import MetricNetwork
-from dlvr_plugin.options.output_paths import resolve_output_paths
-from dlvr_plugin.options.problems import KeyPath, OptionsError, Problem, dotted, value_at
-from dlvr_plugin.options.user_classes import load_classes_of
-from dlvr_plugin.options.yaml_reader import Document
+from dlvr_plugin.metrics.spec import MetricNetwork, MetricSpec
+from dlvr_plugin.options.locations import resolve_output_paths
+from dlvr_plugin.options.yaml_reader import Document, KeyPath, OptionsError, Problem, dotted, load_classes_of, value_at
 from dlvr_plugin.runs.checks.option_values import check_options, refuse
 from dlvr_plugin.runs.evaluation.protocol import Protocol
 from dlvr_plugin.runs.pipelines.dry_run import try_run
 from dlvr_plugin.tools.scoring.compared_clips import ComparedClips
-from dlvr_plugin.tools.sweep.cases import Plan, PlannedRun
-from dlvr_plugin.tools.sweep.fingerprints import selected_clips
-from dlvr_plugin.tools.sweep.option_changes import ChangedOptions
+from dlvr_plugin.tools.sweep.cases import ChangedOptions, Plan, PlannedRun
+from dlvr_plugin.tools.sweep.run_state import selected_clips
 from dlvr_plugin.tools.sweep.sweep_folder import Measure
 
 _NETWORK = re.compile(r'models/net_([a-z]+)_(latest|[0-9]+)\.pth')

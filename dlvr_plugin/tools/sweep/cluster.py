@@ -12,9 +12,7 @@ from unittest.mock import patch
 from dlvr_plugin.core.command import environment_for_commands
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.options.yaml_reader import read_text
-from dlvr_plugin.tools.sweep.run_process import STOPPED, RunProcess
-from dlvr_plugin.tools.sweep.scheduler import RunHandle, StartRun
-from dlvr_plugin.tools.sweep.shared_machine import Share
+from dlvr_plugin.tools.sweep.scheduler import STOPPED, RunHandle, RunProcess, Share, StartRun
 from dlvr_plugin.tools.sweep.sweep_folder import Case, Run, Sweep, read_sweep
 
 if TYPE_CHECKING:

@@ -8,11 +8,10 @@ import numpy as np
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.tools.report.training_log import Series, read_scalars, short_name
+from dlvr_plugin.tools.report.curve_figures import Series, read_scalars, short_name
 from dlvr_plugin.tools.scoring.evaluation_file import Evaluation
-from dlvr_plugin.tools.sweep.fingerprints import Fingerprints
 from dlvr_plugin.tools.sweep.results import check_alike, read_measured, result_of
-from dlvr_plugin.tools.sweep.run_state import has_current_scores
+from dlvr_plugin.tools.sweep.run_state import Fingerprints, has_current_scores
 from dlvr_plugin.tools.sweep.sweep_folder import Case, Sweep
 
 _TOTALS = ('l_g', 'l_d', 'l_t')  # loss prefixes of the generator, the host model's discriminator, and T

@@ -13,12 +13,12 @@ from basicsr.utils import get_root_logger
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.files import write_atomic
 from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_inside
+from dlvr_plugin.core.filesystem.outputs import has_stamp
 from dlvr_plugin.core.filesystem.removal import is_temporary, remove_own
-from dlvr_plugin.core.filesystem.stamps import has_stamp
 from dlvr_plugin.core.system import has_usable_gpu
-from dlvr_plugin.data.clips.related_clips import open_related
+from dlvr_plugin.data.clips.clip_reader import open_related
 from dlvr_plugin.metrics import METRICS
-from dlvr_plugin.metrics.weights import MetricNetwork
+from dlvr_plugin.metrics.spec import MetricNetwork
 from dlvr_plugin.runs.evaluation.json_text import format_json
 from dlvr_plugin.runs.evaluation.protocol import Protocol
 from dlvr_plugin.tools.scoring.compared_clips import ComparedClips, pair_clips

@@ -1,4 +1,4 @@
-"""Utilities for loading the evaluation results of a sweep and checking that they are comparable."""
+"""Loads the results of a sweep, checks that they are comparable, and combines and summarizes them."""
 
 import math
 from collections.abc import Iterable, Mapping, Sequence
@@ -7,13 +7,20 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
+from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.names import nearest
-from dlvr_plugin.tools.scoring.evaluation_file import Evaluation, MethodEntry, MetricEntry, read_evaluation
-from dlvr_plugin.tools.sweep.fingerprints import Fingerprints
-from dlvr_plugin.tools.sweep.run_state import has_current_scores
-from dlvr_plugin.tools.sweep.statistics import Scores
+from dlvr_plugin.tools.report.tradeoff import parse_checkpoint
+from dlvr_plugin.tools.scoring.bootstrap import Estimate, Scores, estimate_at_equal, estimate_difference, estimate_mean
+from dlvr_plugin.tools.scoring.evaluation_file import (
+    GROUND_TRUTH,
+    Evaluation,
+    MethodEntry,
+    MetricEntry,
+    read_evaluation,
+)
+from dlvr_plugin.tools.sweep.run_state import Fingerprints, has_current_scores
 from dlvr_plugin.tools.sweep.sweep_folder import Case, Sweep
 
 _RERUN_HINT = (
@@ -183,3 +190,132 @@ def scores_of(results: SweepResults, metric: str, evaluations: Sequence[Evaluati
             num_frames = sum(value is not None and math.isfinite(value) for value in result['frames'][metric])
             weights[row, column] = max(num_frames, 1) if results.protocol.get('average') == 'frame' else 1
     return Scores(values, weights)
+
+
+def combine(results: SweepResults, seed: int) -> Evaluation:
+    """Merge the sweep results for one seed into a single evaluation, treating each configuration (case) as a method.
+
+    Cases whose run for this seed has not been evaluated are skipped with a warning.
+
+    Raises:
+        InvalidValueError: If the seed is not part of the sweep.
+        DataError: If no run with this seed has been evaluated, if two runs were evaluated with different settings or
+            package versions, or if a case uses the name reserved for the ground truth.
+    """
+    sweep = results.sweep
+    if seed not in sweep.seeds:
+        raise InvalidValueError(
+            f'Unknown seed {seed} for sweep {sweep.name}. Available seeds: {", ".join(map(str, sweep.seeds))}.'
+        )
+    if GROUND_TRUTH in results.cases:
+        raise DataError(f'The case name {GROUND_TRUTH} is reserved for the ground truth in reports. Rename the case.')
+    of_cases: dict[str, Evaluation] = {}
+    for name, case in results.cases.items():
+        if (evaluation := case.of_seed(seed)) is None:
+            get_root_logger().warning(f'Skipping case {name}: its run with seed {seed} has not been evaluated yet.')
+        else:
+            of_cases[name] = evaluation
+    if not of_cases:
+        raise DataError(f'Sweep {sweep.name} has no evaluated runs with seed {seed} yet. Choose another seed.')
+    runs = {results.cases[name].case.runs[seed].name: evaluation for name, evaluation in of_cases.items()}
+    check_alike(sweep, runs, versions=True)
+    first = next(iter(of_cases.values()))
+    return {**first, 'methods': {name: result_of(evaluation) for name, evaluation in of_cases.items()}}
+
+
+@dataclass(frozen=True)
+class CaseSummary:
+    """Summary statistics of a single sweep configuration, keyed by metric."""
+
+    num_runs: int  # number of distinct runs that have been evaluated
+    num_wanted: int  # number of distinct runs planned
+    means: Mapping[str, Estimate]  # empty if no run has been evaluated
+    differences: Mapping[str, Estimate]  # relative to the reference; empty if they have no evaluated seed in common
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether all runs of this sweep configuration have been evaluated."""
+        return self.num_runs == self.num_wanted
+
+
+def summarise(
+    results: SweepResults, metrics: Iterable[str], reference: str, clips: Sequence[str] | None = None
+) -> dict[str, CaseSummary]:
+    """Return the mean scores of each sweep configuration and their differences from the reference configuration.
+
+    The scores are computed on ``clips``, or on all clips if ``clips`` is None.
+    """
+    chosen, names = list(results.clips if clips is None else clips), list(metrics)
+    summaries = {}
+    for name, case in results.cases.items():
+        runs = list(case.evaluations.values())
+        pairs = [] if name == reference else _paired_evaluations(results, [case, results.cases[reference]])
+        summaries[name] = CaseSummary(
+            num_runs=len(runs),
+            num_wanted=case.num_wanted,
+            means={metric: estimate_mean(scores_of(results, metric, runs, chosen)) for metric in names if runs},
+            differences={
+                metric: estimate_difference(
+                    *(scores_of(results, metric, each, chosen) for each in zip(*pairs, strict=True))
+                )
+                for metric in names
+                if pairs
+            },
+        )
+    return summaries
+
+
+def compare_series(
+    results: SweepResults, equal: str, metrics: Iterable[str], reference: str
+) -> dict[str, dict[str, Estimate]]:
+    """Compare hyperparameter series with the baseline at a matched metric value, such as LPIPS at equal PSNR.
+
+    A series is a group of two or more sweep configurations named ``NAME@NUMBER``, such as one loss trained with several
+    loss weights. Each series is interpolated to the point where the metric ``equal`` matches the baseline configuration
+    ``reference``. If the baseline belongs to a series, that series is skipped.
+
+    Returns:
+        A nested dict ``{series: {metric: difference}}`` of differences from the baseline.
+
+    Raises:
+        InvalidValueError: If no series has been evaluated with any of the same seeds as the baseline.
+    """
+    series: dict[str, list[CaseResults]] = {}
+    for name, case in results.cases.items():
+        run, number = parse_checkpoint(name)
+        if number is not None and run != parse_checkpoint(reference).run and case.evaluations:
+            series.setdefault(run, []).append(case)
+    compared: dict[str, dict[str, Estimate]] = {}
+    for name, cases in series.items():
+        runs = _paired_evaluations(results, [results.cases[reference], *cases]) if len(cases) > 1 else []
+        if not runs:
+            continue
+        columns = list(zip(*runs, strict=True))  # the reference first, then each member
+        levels = [scores_of(results, equal, each, results.clips) for each in columns]
+        compared[name] = {}
+        for metric in (each for each in metrics if each != equal):
+            values = [scores_of(results, metric, each, results.clips) for each in columns]
+            own, *members = zip(levels, values, strict=True)
+            compared[name][metric] = estimate_at_equal(members, own)
+    if not compared:
+        raise InvalidValueError(
+            f'--at-equal: found no series to compare with {reference}. A series needs at least two cases named '
+            'NAME@NUMBER, such as gan@0.1 and gan@0.5. The reference must not be part of the series, and at least '
+            'one seed must have been evaluated for both the series and the reference.'
+        )
+    return compared
+
+
+def _paired_evaluations(results: SweepResults, cases: Sequence[CaseResults]) -> list[tuple[Evaluation, ...]]:
+    """Group evaluation results by seed for a paired comparison of sweep configurations.
+
+    Returns:
+        One tuple per seed, containing one result per configuration. A seed is skipped if any of its results are
+        missing, or if it uses exactly the same runs as an earlier seed.
+    """
+    found = {}
+    for seed in results.sweep.seeds:
+        evaluations = tuple(each for case in cases if (each := case.of_seed(seed)) is not None)
+        if len(evaluations) == len(cases):
+            found[tuple(case.case.runs[seed].name for case in cases)] = evaluations
+    return list(found.values())

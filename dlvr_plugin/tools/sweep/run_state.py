@@ -1,10 +1,12 @@
-"""Utilities for determining a run's progress from its output files and choosing the next command to execute."""
+"""Determines a run's progress, whether its scores are current, and its next command."""
 
 import copy
 import os
 import sys
-from collections.abc import Collection
+from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from typing import Any, Literal
 
@@ -14,20 +16,113 @@ from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.files import write_atomic
 from dlvr_plugin.core.filesystem.folder_lock import lock_beside, lock_inside
-from dlvr_plugin.core.filesystem.regular_files import read_json
-from dlvr_plugin.options.output_paths import resolve_output_paths
+from dlvr_plugin.core.filesystem.regular_files import hash_file, read_json, read_list
+from dlvr_plugin.data.clips.provenance import find_restored, not_named
+from dlvr_plugin.data.clips.store_writer import stamp_files
+from dlvr_plugin.data.preparation.source_files import SourceFiles
+from dlvr_plugin.options.locations import resolve_output_paths
 from dlvr_plugin.runs.evaluation.json_text import format_json
-from dlvr_plugin.tools.scoring.evaluation_check import read_content
-from dlvr_plugin.tools.scoring.journal import digest_of
-from dlvr_plugin.tools.sweep.fingerprints import Fingerprints
+from dlvr_plugin.stored.results import has_newer_weights
+from dlvr_plugin.tools.scoring.compared_clips import EvaluatedClips, check_remaining
+from dlvr_plugin.tools.scoring.evaluation_file import GROUND_TRUTH, read_content, read_evaluation
+from dlvr_plugin.tools.scoring.parts import digest_of
 from dlvr_plugin.tools.sweep.sweep_folder import Case, Run, Sweep
-from dlvr_plugin.tools.sweep.unrecorded_inputs import find_unrecorded_change
 
+_Found = tuple[str, Callable[[], str]]  # a stamp of names, sizes and times, and a function that hashes the content
 Stage = Literal['restoring', 'restored', 'measured']
-
 _STAGES = 'stages.json'
 _INPUTS = 'inputs'  # the key of the fingerprints in that file
 _UNHASHED = ('all_checkpoints', 'averaged')  # evaluation settings that do not invalidate existing results
+
+
+class Fingerprints:
+    """Compares files and datasets with their records. Each path is examined once, so use a new object per check.
+
+    The content is read only if sizes or times differ, and a copy counts as unchanged. The ``dataset`` arguments are the
+    options of the test set, which may select a few clips of a large dataset.
+    """
+
+    def __init__(self) -> None:
+        self._found: dict[tuple[Path, str], _Found | None] = {}
+
+    def record(self, path: Path, dataset: Mapping[str, Any]) -> dict[str, str]:
+        """Return the JSON-serializable fingerprint of a path, which is empty if there are no files."""
+        found = self._find(path, dataset)
+        return {'path': str(path.resolve()), 'stamp': found[0], 'digest': found[1]()} if found else {}
+
+    def has_changed(self, path: Path, dataset: Mapping[str, Any], record: Mapping[str, str]) -> bool:
+        """Return True if a path has other content than its record. Deleting it does not make a score wrong."""
+        if not path.is_absolute() and not os.path.exists(path):  # the command runs in another working directory
+            path = Path(record.get('path', path))
+        found = self._find(path, dataset)
+        return found is not None and found[0] != record.get('stamp') and found[1]() != record.get('digest')
+
+    def _find(self, path: Path, dataset: Mapping[str, Any]) -> _Found | None:
+        key = path, digest_of(dataset)
+        if key not in self._found:
+            self._found[key] = _of_clips(path, dataset) or _of_files(path)
+        return self._found[key]
+
+
+def _of_clips(root: Path, dataset: Mapping[str, Any]) -> _Found | None:
+    if not os.path.isdir(root):
+        return None
+    try:
+        restored, has_originals = find_restored(root)
+        named = [str(name) for name in dataset.get('clips') or ()]
+        files = SourceFiles(root, {}, not_named(root, restored, named) if has_originals else ())
+    except DataError:  # the layout of a custom dataset
+        return None
+    stamps = {name: files.stamps[name] for name in selected_clips(list(files.stamps), dataset)}
+    return digest_of(stamps), cache(lambda: digest_of(files.digests(list(stamps))))
+
+
+def selected_clips(names: list[str], dataset: Mapping[str, Any]) -> list[str]:
+    """Return the clips that the options of a test set select, or all clips if the options use other names."""
+    chosen, excluded = ({str(name) for name in dataset.get(key) or ()} for key in ('clips', 'exclude_clips'))
+    if not chosen and dataset.get('meta_info_file'):
+        with suppress(DataError):  # reported by the dataset
+            chosen = {line.split()[0] for line in read_list(dataset['meta_info_file']).values()}
+    if not chosen or not chosen <= set(names):
+        chosen = set(names)
+    return [name for name in names if name in chosen and name not in excluded]
+
+
+def _of_files(path: Path) -> _Found | None:
+    paths = sorted(path.rglob('[!.]*')) if os.path.isdir(path) else [path]
+    files = [each for each in paths if os.path.isfile(each) and each.name != 'lock.mdb']
+    names = [each.relative_to(path).as_posix() for each in files]
+    return (stamp_files(names, files), cache(lambda: digest_of([*names, *map(hash_file, files)]))) if files else None
+
+
+def find_unrecorded_change(
+    sweep: Sweep, run: Run, iteration: int | None, paths: Mapping[str, Path], dataset: Mapping[str, Any]
+) -> str | None:
+    """Describe any evidence that an input has changed since a checkpoint was evaluated. See ``find_change``."""
+    file = sweep.metrics_file(run, iteration)
+    if not file.exists():
+        return 'its evaluation is incomplete'
+    experiment = sweep.experiment_folder(run)
+    if has_newer_weights(experiment, run.options['train']['total_iter'], sweep.root / 'results' / run.name, file):
+        return f'the weights in {experiment} are newer'
+    try:
+        evaluation = read_evaluation(file)
+    except DataError:  # reported by the commands that read the scores
+        return None
+    roots = dict.fromkeys(evaluation['methods'], paths['frames']) if 'frames' in paths else {}
+    if (gt := paths['dataroot_gt']).exists():
+        roots[GROUND_TRUTH] = gt
+    try:
+        check_remaining(evaluation, evaluation['clips'], roots)
+    except DataError:
+        return f'its restored frames or the frames in {gt} have changed'
+    if dataset.get('type') == 'ClipTestDataset':  # other datasets can select clips in their own way
+        with suppress(DataError):
+            clips = EvaluatedClips(evaluation, GROUND_TRUTH, roots.get(GROUND_TRUTH)).clips
+            selected = selected_clips(clips.names, dataset)
+            if not len(selected) - len(clips.nested_videos) <= len(evaluation['clips']) <= len(selected):
+                return f'the clips in {gt} have changed'
+    return None
 
 
 @dataclass(frozen=True)

@@ -9,10 +9,8 @@ from typing import Annotated, Any, Literal
 from dlvr_plugin.core.declarations import NOT_EMPTY, NOT_NEGATIVE, FolderName
 from dlvr_plugin.core.typed_values import annotated, list_of, one_of
 from dlvr_plugin.metrics import METRICS
-from dlvr_plugin.options.declare import TEXT, section_of
-from dlvr_plugin.options.problems import Problem, value_at
-from dlvr_plugin.options.sections import Option, Section, section
-from dlvr_plugin.options.yaml_reader import Document, force, read_file
+from dlvr_plugin.options.sections import TEXT, Option, Section, section, section_of
+from dlvr_plugin.options.yaml_reader import Document, Problem, force, read_file, value_at
 from dlvr_plugin.runs.checks.option_values import refuse
 from dlvr_plugin.runs.evaluation.protocol import Protocol
 

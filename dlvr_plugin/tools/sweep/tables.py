@@ -16,10 +16,9 @@ from dlvr_plugin.tools.report.table_formats import (
     mark_ranks,
     render,
 )
+from dlvr_plugin.tools.scoring.bootstrap import MIN_VALUES, Estimate
 from dlvr_plugin.tools.scoring.evaluation_file import MetricEntry
-from dlvr_plugin.tools.sweep.results import SweepResults, choose_metrics
-from dlvr_plugin.tools.sweep.statistics import MIN_VALUES, Estimate
-from dlvr_plugin.tools.sweep.summary import CaseSummary, compare_series, summarise
+from dlvr_plugin.tools.sweep.results import CaseSummary, SweepResults, choose_metrics, compare_series, summarise
 
 _NONE = '-'
 _FEW = 5  # with fewer seeds or clips than this, interval coverage is well below the nominal 95%

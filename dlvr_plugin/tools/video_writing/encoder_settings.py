@@ -13,7 +13,7 @@ from av.codec.codec import UnknownCodecError
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.names import nearest
-from dlvr_plugin.data.video.x264 import REPRODUCIBLE_X264
+from dlvr_plugin.data.video.reading import REPRODUCIBLE_X264
 
 Quality = float | Literal['lossless']
 

@@ -20,7 +20,7 @@ from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.core.system import has_usable_gpu
 from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
-from dlvr_plugin.tools.scoring.journal import digest_of
+from dlvr_plugin.tools.scoring.parts import digest_of
 from dlvr_plugin.weights.checkpoint import read_weights
 
 sys.path.append(str(Path(__file__).parents[3] / 'options' / 'published'))

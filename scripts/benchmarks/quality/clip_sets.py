@@ -26,7 +26,7 @@ from dlvr_plugin.data.realistic.degradation import RealisticDegradation
 from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
 from dlvr_plugin.tools.engine.model_files import load_model
 from dlvr_plugin.tools.engine.winograd import with_winograd
-from dlvr_plugin.tools.scoring.journal import digest_of
+from dlvr_plugin.tools.scoring.parts import digest_of
 from dlvr_plugin.weights.checkpoint import read_weights
 
 _MARGIN = 16  # pixels around a random crop, which camera shake blurs into it

@@ -12,7 +12,7 @@ from dlvr_plugin.cli.main import main as dlvr
 from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.filesystem.regular_files import hash_file
-from dlvr_plugin.tools.scoring.journal import digest_of
+from dlvr_plugin.tools.scoring.parts import digest_of
 from dlvr_plugin.tools.sweep.sweep_folder import read_sweep
 
 _BASE = 'options/published/train_PCARN_clean.yml'

@@ -39,7 +39,7 @@ from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.data.clips.images import image_bytes
 from dlvr_plugin.metrics import METRICS
-from dlvr_plugin.metrics.dists_network import DistsDistance
+from dlvr_plugin.metrics.dists import DistsDistance
 from dlvr_plugin.tools.sweep.results import SweepResults, read_results, result_of
 from dlvr_plugin.tools.sweep.run_state import dataset_options, results_folder
 from dlvr_plugin.tools.sweep.sweep_folder import Run, read_sweep

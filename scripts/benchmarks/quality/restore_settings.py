@@ -22,7 +22,7 @@ from dlvr_plugin.core.filesystem.files import atomic_folder
 from dlvr_plugin.data.clips.clip_folders import list_frames
 from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.data.preparation.build import write_clip
-from dlvr_plugin.tools.scoring.journal import digest_of
+from dlvr_plugin.tools.scoring.parts import digest_of
 
 INPUTS = ('clean', 'soft', 'crf18', 'crf23', 'crf30')
 

@@ -14,7 +14,7 @@ from dino import DINO
 
 from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.metrics import METRICS
-from dlvr_plugin.metrics.weights import MetricNetwork
+from dlvr_plugin.metrics.spec import MetricNetwork
 from dlvr_plugin.runs.evaluation.protocol import Protocol
 from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
 

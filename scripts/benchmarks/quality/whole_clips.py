@@ -37,7 +37,7 @@ from dlvr_plugin.runs.inference.strategies import ScenePart
 from dlvr_plugin.tools.engine.engine import Engine, EngineOptions, to_image
 from dlvr_plugin.tools.engine.model_files import load_model
 from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
-from dlvr_plugin.tools.scoring.journal import digest_of
+from dlvr_plugin.tools.scoring.parts import digest_of
 from dlvr_plugin.weights.model_zoo import resolve_weights
 
 SOURCES = DATA / 'whole_clips/sources'

@@ -15,8 +15,8 @@ from dlvr_plugin.core.platforms import keep_freed_memory
 from dlvr_plugin.data.preparation.demo_clips import Motion, load_photograph, render_clip
 from dlvr_plugin.runs.inference.strategies import ScenePart
 from dlvr_plugin.tools.engine.engine import Engine, EngineOptions
-from dlvr_plugin.tools.engine.fading_windows import FADED_FRAMES, WINDOW_FRAMES
 from dlvr_plugin.tools.engine.model_files import load_generator
+from dlvr_plugin.tools.engine.strategies import FADED_FRAMES, WINDOW_FRAMES
 
 SIZE, FRAMES = (64, 96), 40  # three of BasicVSR's overlapping windows
 

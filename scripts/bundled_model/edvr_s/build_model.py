@@ -27,9 +27,8 @@ from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.filesystem.regular_files import hash_file
-from dlvr_plugin.tools.scoring.journal import digest_of
-from dlvr_plugin.weights.checkpoint import read_weights
-from dlvr_plugin.weights.description import DESCRIPTION, describe_network
+from dlvr_plugin.tools.scoring.parts import digest_of
+from dlvr_plugin.weights.checkpoint import DESCRIPTION, describe_network, read_weights
 from dlvr_plugin.weights.model_zoo import bundled_file
 
 LAST_STAGES = {'edvr-s-pixel': 'sr_stage_4', 'ovd-s-pixel': 'deblur_stage_6'}

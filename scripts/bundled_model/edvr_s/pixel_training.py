@@ -17,7 +17,7 @@ from torch.utils.data import default_collate
 from training_windows import CENTER, Task, TrainingWindows
 
 from dlvr_plugin.archs import edvr_parts
-from dlvr_plugin.archs.memory_format import convert_to_channels_last
+from dlvr_plugin.archs.layers import convert_to_channels_last
 from dlvr_plugin.core.errors import CheckpointError, UserError
 from dlvr_plugin.ops.muon import Muon
 from dlvr_plugin.weights.checkpoint import read_checkpoint, read_weights, write_checkpoint

@@ -22,7 +22,7 @@ def test_launcher_reports_missing_torchrun_env_vars(monkeypatch):
 def test_distributed_init_fails_with_more_processes_than_gpus(monkeypatch):
     for name, value in {'RANK': '5', 'LOCAL_RANK': '1', 'WORLD_SIZE': '6', 'MASTER_ADDR': 'localhost'}.items():
         monkeypatch.setenv(name, value)
-    monkeypatch.setattr('dlvr_plugin.core.run_devices.count_usable_gpus', lambda: 1)
+    monkeypatch.setattr('dlvr_plugin.core.system.count_usable_gpus', lambda: 1)
     with pytest.raises(ValueError, match='rank 1 has no GPU'):
         init_dist_pytorch()
 

@@ -5,9 +5,8 @@ import pytest
 
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data.clips import clip_folders
-from dlvr_plugin.data.clips.clip_folders import find_clip_folders, list_frames, list_visible
+from dlvr_plugin.data.clips.clip_folders import find_clip_folders, find_videos, list_frames, list_visible
 from dlvr_plugin.data.clips.clip_store import ClipStore
-from dlvr_plugin.data.clips.folder_contents import find_videos
 
 
 def touch(root, *names):

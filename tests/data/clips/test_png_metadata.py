@@ -4,7 +4,7 @@ import cv2
 import numpy as np
 from PIL import Image
 
-from dlvr_plugin.data.clips.png_metadata import read_profile, read_software, to_srgb, write_png
+from dlvr_plugin.data.clips.images import read_profile, read_software, to_srgb, write_png
 from tests.data.clips.color_profiles import SRGB, SWAPPED
 
 """An sRGB profile with the red and blue primaries swapped."""

@@ -4,7 +4,7 @@ import cv2
 import numpy as np
 import pytest
 
-from dlvr_plugin.data.preparation.noise_level import measure_noise
+from dlvr_plugin.data.preparation.integrity import measure_noise
 from tests.cli.datasets import check
 from tests.data.video.field_videos import film, weave
 

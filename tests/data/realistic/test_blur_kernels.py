@@ -6,7 +6,7 @@ import pytest
 import torch
 from scipy import ndimage, special
 
-from dlvr_plugin.data.realistic.blur_kernels import blur, blur_kernels, sinc_kernels
+from dlvr_plugin.data.realistic.stages import blur, blur_kernels, sinc_kernels
 
 SIZE = 21
 gaussian_kernels, plateau_kernels = (partial(blur_kernels, shape) for shape in ('gaussian', 'plateau'))

@@ -6,9 +6,8 @@ from itertools import pairwise
 import pytest
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.data.realistic.drawing import Draw
-from dlvr_plugin.data.realistic.drawn_stages import draw_stages
-from dlvr_plugin.data.realistic.section_reading import read_options
+from dlvr_plugin.data.realistic.drawn_stages import Draw, draw_stages
+from dlvr_plugin.data.realistic.presets import read_options
 from dlvr_plugin.data.realistic.stages import Blur, Jpeg, Noise, Resize, Sinc
 from dlvr_plugin.data.realistic.video_codecs import quality_range
 

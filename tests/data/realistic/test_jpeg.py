@@ -5,8 +5,7 @@ import pytest
 import torch
 from PIL import Image
 
-from dlvr_plugin.data.realistic.blur_kernels import blur, blur_kernels
-from dlvr_plugin.data.realistic.jpeg import compress_jpeg
+from dlvr_plugin.data.realistic.stages import blur, blur_kernels, compress_jpeg
 
 
 def smooth_frames(num_frames: int = 2, height: int = 50, width: int = 61) -> torch.Tensor:

@@ -3,7 +3,7 @@ import pytest
 import torch
 from scipy import stats
 
-from dlvr_plugin.data.realistic.noise import add_gaussian_noise, add_poisson_noise, draw_poisson, generator_of
+from dlvr_plugin.data.realistic.stages import add_gaussian_noise, add_poisson_noise, draw_poisson, generator_of
 
 
 def gaussian(is_grey: bool, size: int = 256) -> torch.Tensor:

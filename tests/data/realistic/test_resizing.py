@@ -2,7 +2,7 @@ import pytest
 import torch
 import torch.nn.functional as F
 
-from dlvr_plugin.data.realistic.resizing import resize, scaled_size
+from dlvr_plugin.data.realistic.stages import resize, scaled_size
 
 
 @pytest.mark.parametrize('mode', ['bilinear', 'bicubic'])

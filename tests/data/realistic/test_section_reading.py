@@ -3,8 +3,7 @@ import pytest
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.data.realistic import video_codecs
 from dlvr_plugin.data.realistic.options import JpegOptions, ModeWeights, NoiseOptions
-from dlvr_plugin.data.realistic.presets import PRESETS
-from dlvr_plugin.data.realistic.section_reading import read_options
+from dlvr_plugin.data.realistic.presets import PRESETS, read_options
 
 
 def read(**section):

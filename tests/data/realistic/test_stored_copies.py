@@ -13,9 +13,8 @@ from dlvr_plugin.data.clips import store_writer
 from dlvr_plugin.data.clips.clip_store import ClipStore
 from dlvr_plugin.data.preparation.build import prepare_store
 from dlvr_plugin.data.preparation.items import Processing
-from dlvr_plugin.data.realistic import stored_copies
-from dlvr_plugin.data.realistic.degradation import RealisticDegradation
-from dlvr_plugin.data.realistic.stored_copies import StoredCopy
+from dlvr_plugin.data.realistic import degradation
+from dlvr_plugin.data.realistic.degradation import RealisticDegradation, StoredCopy
 from tests.conftest import make_clip
 from tests.data.preparation.builds import kill_often, read_meta, read_records
 from tests.helpers import write_video
@@ -45,7 +44,7 @@ def by_hand(images, rng, runs):
 
 
 def test_offline_degradation_matches_in_memory_degradation(clip_root, monkeypatch):
-    monkeypatch.setattr(stored_copies, '_LONGEST_RUN', 4)
+    monkeypatch.setattr(degradation, '_LONGEST_RUN', 4)
     prepare_store(clip_root / 'GT', clip_root / 'lq', processing=processing(seed=3, copy=1))
     runs = [range(4), range(4, 7)]
     for name in ('000', '001', '002'):
@@ -55,7 +54,7 @@ def test_offline_degradation_matches_in_memory_degradation(clip_root, monkeypatc
 
 @pytest.mark.parametrize('codec', ['raw', 'png'])
 def test_output_is_independent_of_worker_count(clip_root, monkeypatch, codec):
-    monkeypatch.setattr(stored_copies, '_LONGEST_RUN', 4)
+    monkeypatch.setattr(degradation, '_LONGEST_RUN', 4)
     num_threads = torch.get_num_threads()
     for num_workers in (0, 2):
         target = clip_root / f'{num_workers}.lmdb'
@@ -94,7 +93,7 @@ def test_dataset_records_degradation_settings(clip_root):
 
 @pytest.mark.parametrize('change', ['a frame', 'the number of frames'])
 def test_resume_regenerates_chunks_whose_source_frames_changed(clip_root, monkeypatch, change):
-    monkeypatch.setattr(stored_copies, '_LONGEST_RUN', 3)
+    monkeypatch.setattr(degradation, '_LONGEST_RUN', 3)
     bad = clip_root / 'GT/002/00000005.png'
     good = bad.read_bytes()
     bad.write_bytes(b'no image')
@@ -143,7 +142,7 @@ def test_realistic_degradation_rejects_video_sources(tmp_path):
 @pytest.mark.slow
 def test_output_is_bit_exact_after_kill_and_resume(tmp_path, monkeypatch):
     monkeypatch.setattr(store_writer, '_COMMIT_BYTES', 2**15)
-    monkeypatch.setattr(stored_copies, '_LONGEST_RUN', 8)
+    monkeypatch.setattr(degradation, '_LONGEST_RUN', 8)
     for clip in range(4):
         make_clip(tmp_path / 'GT' / f'{clip:03d}', 20, (128, 160), seed=clip)
     assert kill_often(tmp_path, 'lq.lmdb', 5, processing=processing('raw')) >= 2  # killed midway through the build

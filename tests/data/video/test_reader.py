@@ -5,7 +5,7 @@ import skimage.data
 
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.data.clips.clip_store import ClipStore
-from dlvr_plugin.data.preparation import video_source
+from dlvr_plugin.data.preparation import frame_sources
 from dlvr_plugin.data.preparation.build import prepare_store
 from dlvr_plugin.data.video.reader import read_video, split_scenes
 from tests.helpers import write_video
@@ -105,7 +105,7 @@ def test_preparing_scene_subset_warns_instead_of_failing_on_low_disk_space(video
 
 @pytest.mark.parametrize('scene_threshold', [27.0, 0])
 def test_seconds_per_minute_option_keeps_first_seconds_of_each_minute(tmp_path, monkeypatch, host_log, scene_threshold):
-    monkeypatch.setattr(video_source.VideoSource, 'frame_rate', 0.5)
+    monkeypatch.setattr(frame_sources.VideoSource, 'frame_rate', 0.5)
     write_video(tmp_path / 'long.avi', (np.full((64, 96, 3), 60 + 2 * number, np.uint8) for number in range(95)))
     choice = {'scene_threshold': scene_threshold, 'min_frames': 5, 'seconds_per_minute': 16}
     prepare_store(tmp_path / 'long.avi', tmp_path / 'parts.lmdb', **choice)
@@ -132,8 +132,8 @@ def test_resume_skips_finished_videos_and_reports_skipped_frames(videos, tmp_pat
                 raise DataError('z.avi is broken')
         return read_bgr(self, **options)
 
-    read_bgr = video_source.VideoSource.read_bgr
-    monkeypatch.setattr(video_source.VideoSource, 'read_bgr', failing)
+    read_bgr = frame_sources.VideoSource.read_bgr
+    monkeypatch.setattr(frame_sources.VideoSource, 'read_bgr', failing)
     with pytest.raises(DataError, match='z.avi is broken'):
         prepare_store(videos, tmp_path / 'videos.lmdb', min_frames=5)
     (videos / 'z.avi').unlink()
@@ -175,8 +175,8 @@ def test_video_that_an_earlier_version_split_in_part_starts_over(videos, tmp_pat
         raise DataError('interrupted')
 
     with monkeypatch.context() as earlier:
-        earlier.setattr(video_source, 'CUT_DETECTION', '')
-        earlier.setattr(video_source, 'split_scenes', interrupted)
+        earlier.setattr(frame_sources, 'CUT_DETECTION', '')
+        earlier.setattr(frame_sources, 'split_scenes', interrupted)
         with pytest.raises(DataError, match='interrupted'):
             prepare_store(videos / 'still.avi', tmp_path / 'clips.lmdb')
     prepare_store(videos / 'still.avi', tmp_path / 'clips.lmdb')

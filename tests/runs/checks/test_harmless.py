@@ -10,8 +10,8 @@ import torch
 from torch import nn
 
 from dlvr_plugin.options.yaml_reader import read_file
-from dlvr_plugin.runs.checks import first_mismatch
-from dlvr_plugin.runs.checks.network_fit import evaluating
+from dlvr_plugin.runs.checks import stages
+from dlvr_plugin.runs.checks.batch_fit import evaluating
 from dlvr_plugin.runs.training.precision import Precision
 from tests.basicsr_integration.stock_runs import weights_in
 from tests.command_line import dlvr
@@ -72,7 +72,7 @@ def test_evaluating_leaves_a_network_with_side_effects_unchanged():
 
 
 def test_run_continues_if_the_comparison_fails(entry_point, real_data, monkeypatch, problems, host_log):
-    monkeypatch.setattr(first_mismatch, 'compare_pairs', lambda *_: {}['custom'])
+    monkeypatch.setattr(stages, 'compare_pairs', lambda *_: {}['custom'])
     assert (entry_point(included_file('mixed', real_data, NO_VAL)), problems) == (0, [])
     assert any('skips the comparison with datasets.train' in line for line in host_log)
 

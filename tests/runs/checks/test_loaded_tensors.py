@@ -6,7 +6,7 @@ import pytest
 import torch
 from torch import nn
 
-from dlvr_plugin.archs.memory_format import convert_to_channels_last
+from dlvr_plugin.archs.layers import convert_to_channels_last
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.runs.checks.loaded_tensors import describe_partial_loads, record_load
 

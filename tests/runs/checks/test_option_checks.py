@@ -5,10 +5,9 @@ import re
 import pytest
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.models.host_models import find_host_model, host_models
-from dlvr_plugin.options.problems import OptionsError
+from dlvr_plugin.models.host_contract import find_host_model, host_models
 from dlvr_plugin.options.run import run_options
-from dlvr_plugin.options.yaml_reader import read_file, read_text
+from dlvr_plugin.options.yaml_reader import OptionsError, read_file, read_text
 from dlvr_plugin.runs.checks.option_values import check_options
 from tests.helpers import tiny_options, write_options
 from tests.options.checking import lines, read, set_key

@@ -9,7 +9,7 @@ from torch import nn
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.losses import CombinedLoss
-from dlvr_plugin.runs.checks.loss_fit import recording_losses, report_broadcasts
+from dlvr_plugin.runs.checks.batch_fit import recording_losses, report_broadcasts
 from dlvr_plugin.runs.checks.step_errors import explaining_failure
 
 

@@ -7,7 +7,7 @@ import pytest
 import torch
 
 from dlvr_plugin import train as train_command
-from dlvr_plugin.runs.pipelines import training_setup as setup
+from dlvr_plugin.runs.pipelines import training_loop as setup
 from tests.helpers import tiny_options, video_test_set, write_options
 
 

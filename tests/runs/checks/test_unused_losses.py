@@ -15,7 +15,7 @@ from basicsr.utils.registry import LOSS_REGISTRY, MODEL_REGISTRY
 
 from dlvr_plugin import losses
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.method._runtime.call_record import RECORDS
+from dlvr_plugin.method._runtime.calls import RECORDS
 from tests.basicsr_integration.stock_runs import image_options, weights_in
 from tests.helpers import tiny_options, write_options
 from tests.runs.training.runs import assert_equal

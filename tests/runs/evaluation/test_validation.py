@@ -17,16 +17,15 @@ from basicsr.utils.registry import METRIC_REGISTRY
 from torch.utils.data import DataLoader
 
 from dlvr_plugin.core.errors import DataError, StopRequested, UserError
-from dlvr_plugin.core.stop_request import StopRequest
+from dlvr_plugin.core.workers import StopRequest
 from dlvr_plugin.data.clips.clip_reader import ClipReader
-from dlvr_plugin.metrics.dists_network import DISTS_WEIGHTS
-from dlvr_plugin.metrics.lpips_distance import LPIPS_WEIGHTS, LpipsDistance
+from dlvr_plugin.metrics.dists import DISTS_WEIGHTS
+from dlvr_plugin.metrics.lpips_metric import LPIPS_WEIGHTS, LpipsDistance
 from dlvr_plugin.metrics.psnr_ssim import psnr
 from dlvr_plugin.metrics.tof import tof
-from dlvr_plugin.runs.evaluation.measuring import Measurement
+from dlvr_plugin.runs.evaluation.measuring import Measurement, load_metrics
 from dlvr_plugin.runs.evaluation.protocol import Protocol
 from dlvr_plugin.runs.evaluation.validation import validate
-from dlvr_plugin.runs.evaluation.validation_metrics import load_metrics
 from dlvr_plugin.runs.evaluation.validation_results import log_results
 from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
 from tests.helpers import make_test_set

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from dlvr_plugin.options.problems import dotted
+from dlvr_plugin.options.yaml_reader import dotted
 from dlvr_plugin.runs.checks.option_values import find_problems
 from tests.runs.evaluation.validated_models import make_options
 

@@ -6,7 +6,7 @@ import pytest
 import torch
 
 from dlvr_plugin.archs import spec_of
-from dlvr_plugin.runs.inference.feature_cache import WindowCache, cached_windows
+from dlvr_plugin.runs.inference.strategies import WindowCache, cached_windows
 from tests.archs.small_edvr import NETWORKS, SMALL, host_forward
 from tests.archs.small_edvr import build as build_edvr
 

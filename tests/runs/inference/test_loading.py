@@ -8,8 +8,7 @@ from basicsr.models import build_model
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.tools.engine.model_files import load_generator
-from dlvr_plugin.weights.checkpoint import read_checkpoint, write_checkpoint
-from dlvr_plugin.weights.description import DESCRIPTION, describe_network
+from dlvr_plugin.weights.checkpoint import DESCRIPTION, describe_network, read_checkpoint, write_checkpoint
 from tests.archs.network_options import EDVR
 from tests.models.conftest import model_options
 

@@ -9,7 +9,7 @@ from basicsr.utils import tensor2img
 from dlvr_plugin.archs import spec_of
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.runs.evaluation.validation_frames import restore_frames
-from dlvr_plugin.runs.inference.padding import fit_frames, pad_frames
+from dlvr_plugin.runs.inference.strategies import fit_frames, pad_frames
 from tests.archs.network_options import EDVR, ICON, SWINIR
 from tests.tools.restoration.videos import host_model_of
 

@@ -18,7 +18,7 @@ from basicsr.utils import options as host_options
 from dlvr_plugin import test as test_command
 from dlvr_plugin import train as train_command
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.options.problems import OptionsError
+from dlvr_plugin.options.yaml_reader import OptionsError
 from dlvr_plugin.runs.pipelines.parse import parse_options
 from tests.conftest import make_clip
 from tests.helpers import as_host_model, make_lq, read_options, tiny_options, video_test_set, write_options

@@ -8,7 +8,7 @@ from torch import nn
 
 from dlvr_plugin import train as train_command
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.runs.training.determinism import OperatorWatch, chosen_algorithms
+from dlvr_plugin.runs.training.precision import OperatorWatch, chosen_algorithms
 from tests.helpers import as_host_model, tiny_options, write_options
 from tests.own_classes import own_classes  # noqa: F401
 from tests.runs.training.runs import assert_equal, everything

@@ -15,7 +15,7 @@ from basicsr.utils import dist_util
 
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.runs.training import processes, slurm
+from dlvr_plugin.runs.training import processes
 from tests.forkserver import run_two_ranks
 from tests.helpers import REPOSITORY
 
@@ -36,13 +36,13 @@ def launch(monkeypatch):
     monkeypatch.setattr(dist, 'init_process_group', Mock())
     monkeypatch.setattr(dist, 'is_nccl_available', lambda: True)
     monkeypatch.setattr(torch.cuda, 'set_device', Mock())
-    monkeypatch.setattr(slurm, '_WRONG_SECONDS', 0.3)
-    monkeypatch.setattr(slurm, '_LATE_SECONDS', 10)
+    monkeypatch.setattr(processes, '_WRONG_SECONDS', 0.3)
+    monkeypatch.setattr(processes, '_LATE_SECONDS', 10)
 
     def launch(variables, gpus=0, **options):
         with (
             patch.dict(os.environ, variables, clear=True),
-            patch('dlvr_plugin.core.run_devices.count_usable_gpus', lambda: gpus),
+            patch('dlvr_plugin.core.system.count_usable_gpus', lambda: gpus),
         ):
             dist_util._init_dist_slurm('nccl', **options)
             return dict(os.environ)
@@ -52,7 +52,7 @@ def launch(monkeypatch):
 
 @pytest.fixture
 def unconnected(monkeypatch):
-    monkeypatch.setattr(slurm, 'join_step', lambda *_: 'store')
+    monkeypatch.setattr(processes, 'join_step', lambda *_: 'store')
 
 
 @pytest.mark.parametrize(('gpus', 'backend'), [(0, 'gloo'), (2, 'nccl')])
@@ -105,10 +105,10 @@ def test_tasks_of_one_job_connect(port, step):
 def test_late_task_is_awaited(launch, monkeypatch, port, late):
     monkeypatch.setenv('SLURM_STEP_ID', '0')
     with ThreadPoolExecutor() as pool:
-        early = pool.submit(slurm.join_step, HERE, port, 1 - late, 2)
+        early = pool.submit(processes.join_step, HERE, port, 1 - late, 2)
         with pytest.raises(Exception, match='^$'):  # the timeout, whose class depends on the version of Python
-            early.result(timeout=2 * slurm._WRONG_SECONDS)
-        store = slurm.join_step(HERE, port, late, 2)
+            early.result(timeout=2 * processes._WRONG_SECONDS)
+        store = processes.join_step(HERE, port, late, 2)
         store.set('key', 'value')
         assert early.result().get('key') == b'value'
 
@@ -121,7 +121,7 @@ def test_late_first_task_is_awaited_if_its_node_also_has_an_unusable_address(lau
         return [*found, (no_such_family, *found[0][1:])]
 
     monkeypatch.setattr(socket, 'getaddrinfo', two_addresses)
-    monkeypatch.setattr(slurm, '_LATE_SECONDS', 5 * slurm._WRONG_SECONDS)
+    monkeypatch.setattr(processes, '_LATE_SECONDS', 5 * processes._WRONG_SECONDS)
     with pytest.raises(InvalidValueError, match='Task 0 has not opened'):
         launch(TASK, port=port)
 
@@ -140,10 +140,10 @@ def test_first_task_uses_the_store_of_its_torchrun_but_not_of_another_job(launch
     task = BATCH | {'SLURM_NTASKS': '1', 'MASTER_PORT': str(port), 'TORCHELASTIC_USE_AGENT_STORE': 'True'}
     for _ in range(2):  # an elastic restart
         launch(task)
-    step = agent.get(slurm._STEP_KEY)
+    step = agent.get(processes._STEP_KEY)
     with pytest.raises(InvalidValueError, match='another job'):
         launch(task | {'SLURM_JOB_ID': '8'})
-    assert agent.get(slurm._STEP_KEY) == step
+    assert agent.get(processes._STEP_KEY) == step
 
 
 @pytest.mark.parametrize('name', ['SLURM_JOB_ID', 'SLURM_STEP_ID', 'SLURM_RESTART_COUNT', 'SLURM_CLUSTER_NAME'])

@@ -5,7 +5,7 @@ import io
 import pytest
 import torch
 
-from dlvr_plugin.tools.conversion.blend import blend
+from dlvr_plugin.tools.conversion.weight_files import blend
 
 
 @pytest.mark.parametrize(

@@ -10,9 +10,8 @@ from torch import nn
 
 from dlvr_plugin.archs.spec import spec_of
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.tools.engine.onnx_session import session_options
-from dlvr_plugin.weights.checkpoint import write_checkpoint
-from dlvr_plugin.weights.description import describe_network
+from dlvr_plugin.tools.engine.onnx_network import session_options
+from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
 from tests.archs.network_options import GENERATORS, IMAGE, RRDB
 
 onnxruntime = pytest.importorskip('onnxruntime')

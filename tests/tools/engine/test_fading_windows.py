@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from dlvr_plugin.core.errors import NonFiniteOutputError
 from dlvr_plugin.runs.inference.strategies import OverlappingChunks, ScenePart
-from dlvr_plugin.tools.engine.fading_windows import FadingWindows
+from dlvr_plugin.tools.engine.strategies import FadingWindows
 from dlvr_plugin.tools.engine.tiling import balanced_spans, blending_weights, spans, tiles_of
 
 quick = settings(max_examples=60, deadline=None, derandomize=True, database=None)

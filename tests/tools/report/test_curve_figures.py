@@ -2,10 +2,9 @@ import numpy as np
 import pytest
 from matplotlib.text import Text
 
-from dlvr_plugin.tools.report.checkpoint_names import parse_checkpoint
-from dlvr_plugin.tools.report.curve_figures import draw_curves, draw_tradeoff, is_wide
+from dlvr_plugin.tools.report.curve_figures import Series, draw_curves, draw_tradeoff, is_wide, smooth
 from dlvr_plugin.tools.report.figure_style import line_style
-from dlvr_plugin.tools.report.training_log import Series, smooth
+from dlvr_plugin.tools.report.tradeoff import parse_checkpoint
 
 PSNR = {'label': 'PSNR', 'direction': 'higher', 'decimals': 2, 'unit': 'dB'}
 LPIPS = {'label': 'LPIPS', 'direction': 'lower', 'decimals': 3, 'unit': ''}

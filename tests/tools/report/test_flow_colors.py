@@ -4,7 +4,7 @@ import cv2
 import numpy as np
 import pytest
 
-from dlvr_plugin.tools.report.flow_colors import color_flow, draw_color_wheel
+from dlvr_plugin.tools.report.frame_figures import color_flow, draw_color_wheel
 
 
 @pytest.fixture(params=['mmcv', 'fallback'], autouse=True)

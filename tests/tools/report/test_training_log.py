@@ -5,7 +5,7 @@ import pytest
 from torch.utils.tensorboard import SummaryWriter
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.tools.report.training_log import find_tags, read_scalars, smooth
+from dlvr_plugin.tools.report.curve_figures import find_tags, read_scalars, smooth
 
 
 def write_events(folder, steps, value, suffix, start_time, tag='losses/l_g_pix'):

@@ -11,8 +11,8 @@ from dlvr_plugin.runs.inference.strategies import ScenePart
 from dlvr_plugin.tools.engine.engine import Engine, EngineOptions
 from dlvr_plugin.tools.restoration import segment_loop
 from dlvr_plugin.tools.restoration.journal import Plan, RestoreJournal
+from dlvr_plugin.tools.restoration.scan import plan_segments
 from dlvr_plugin.tools.restoration.segment_loop import count_kept, restore_segments
-from dlvr_plugin.tools.restoration.segments import plan_segments
 from tests.tools.restoration.videos import moving_images, tiny_generator
 
 

@@ -5,7 +5,7 @@ import random
 import pytest
 
 from dlvr_plugin.runs.inference.strategies import OverlappingChunks
-from dlvr_plugin.tools.restoration.segments import plan_segments, share_of
+from dlvr_plugin.tools.restoration.scan import plan_segments, share_of
 
 WAYS = {
     'anywhere': (lambda scene: scene, False),

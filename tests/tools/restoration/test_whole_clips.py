@@ -10,7 +10,7 @@ import torch
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.tools.engine import engine as engine_module
 from dlvr_plugin.tools.engine.engine import Engine, EngineOptions
-from dlvr_plugin.tools.engine.fading_windows import FADED_FRAMES, WINDOW_FRAMES
+from dlvr_plugin.tools.engine.strategies import FADED_FRAMES, WINDOW_FRAMES
 from dlvr_plugin.tools.restoration import autotune
 from dlvr_plugin.tools.restoration.discovery import find_sources
 from dlvr_plugin.tools.restoration.scan import Scan

@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 from scipy import stats
 
-from dlvr_plugin.runs.evaluation.averages import mean_over_clips
+from dlvr_plugin.runs.evaluation.measuring import mean_over_clips
 from dlvr_plugin.tools.scoring.bootstrap import bootstrap_intervals
 
 

@@ -4,7 +4,7 @@ from torchvision.models.optical_flow import raft_large
 
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data.clips.clip_reader import ClipReader
-from dlvr_plugin.metrics.flow_estimators import RaftFlow
+from dlvr_plugin.metrics.warping_error import RaftFlow
 from dlvr_plugin.runs.evaluation.protocol import Protocol
 from dlvr_plugin.tools.scoring.clip_matching import Reference, match_clips
 from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun

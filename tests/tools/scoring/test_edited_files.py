@@ -14,7 +14,7 @@ import pytest
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.tools.scoring.evaluation_file import check_evaluation, read_evaluation
-from dlvr_plugin.tools.scoring.journal import Journal
+from dlvr_plugin.tools.scoring.parts import Journal
 
 VALUES = (None, True, -1, 10**30, 1.5, float('nan'), '', 'x', [], [None], {}, {'a': 1})
 

@@ -13,7 +13,7 @@ from basicsr.metrics import calculate_niqe, calculate_psnr, calculate_ssim
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.metrics import METRICS, MetricSpec
-from dlvr_plugin.metrics.lpips_distance import LpipsDistance
+from dlvr_plugin.metrics.lpips_metric import LpipsDistance
 from dlvr_plugin.metrics.tof import tof
 from dlvr_plugin.runs.evaluation.json_text import format_json
 from dlvr_plugin.runs.evaluation.protocol import Protocol
@@ -22,7 +22,7 @@ from dlvr_plugin.tools.report.tradeoff import list_findings
 from dlvr_plugin.tools.scoring import parts
 from dlvr_plugin.tools.scoring.evaluation_file import read_evaluation
 from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
-from dlvr_plugin.tools.scoring.journal import Journal
+from dlvr_plugin.tools.scoring.parts import Journal
 from tests.conftest import make_clip
 from tests.helpers import write_video
 from tests.runs.evaluation.inputs import blur_clips

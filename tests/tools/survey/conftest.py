@@ -10,8 +10,7 @@ import pytest
 import uvicorn
 
 from dlvr_plugin.tools.survey.answers import AnswerStore
-from dlvr_plugin.tools.survey.rate_limit import RateLimit
-from dlvr_plugin.tools.survey.server import SurveyServer
+from dlvr_plugin.tools.survey.server import RateLimit, SurveyServer
 from dlvr_plugin.tools.survey.study import Rules
 from tests.tools.report.conftest import browser  # noqa: F401  (a fixture)
 from tests.tools.survey.helpers import write_study

@@ -10,8 +10,7 @@ from typing import Any
 import numpy as np
 
 from dlvr_plugin.tools.survey.answers import StoredAnswer
-from dlvr_plugin.tools.survey.make_study import StudyOptions, make_study
-from dlvr_plugin.tools.survey.plan import draw_turns
+from dlvr_plugin.tools.survey.make_study import StudyOptions, draw_turns, make_study
 from dlvr_plugin.tools.survey.study import Comparison, Participant, Rules, Stimulus, Study
 from tests.tools.report import small_evaluations
 

@@ -4,8 +4,7 @@ from contextlib import closing
 import pytest
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.tools.survey.answer_record import Answer, read_answer
-from dlvr_plugin.tools.survey.answers import AnswerStore
+from dlvr_plugin.tools.survey.answers import Answer, AnswerStore, read_answer
 from tests.tools.survey.helpers import body_of, record
 
 

@@ -7,7 +7,7 @@ import cv2
 import numpy as np
 import pytest
 
-from dlvr_plugin.tools.survey.static_pages import collect_files
+from dlvr_plugin.tools.survey.pages import collect_files
 from dlvr_plugin.tools.survey.study import read_study
 from dlvr_plugin.tools.survey.tables import format_csv
 from tests.command_line import dlvr

@@ -1,7 +1,7 @@
 import pytest
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.tools.survey.page_texts import read_texts, shipped_languages
+from dlvr_plugin.tools.survey.pages import read_texts, shipped_languages
 
 
 def test_bundled_languages_define_all_keys():

@@ -6,7 +6,7 @@ from functools import partial
 import pytest
 
 from dlvr_plugin.tools.survey.answers import AnswerStore
-from dlvr_plugin.tools.survey.static_pages import collect_files
+from dlvr_plugin.tools.survey.pages import collect_files
 from tests.tools.survey.helpers import names_in
 
 playwright = pytest.importorskip('playwright.sync_api', reason='Playwright is not installed')

@@ -2,7 +2,7 @@ from collections import Counter
 
 import pytest
 
-from dlvr_plugin.tools.survey.plan import sample_frames
+from dlvr_plugin.tools.survey.make_study import sample_frames
 from tests.tools.survey.helpers import plain_study
 
 PAIRS, CLIPS = (('A', 'B'), ('C', 'D')), ('walk', 'city', 'foliage')

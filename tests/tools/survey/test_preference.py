@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 from scipy import stats
 
-from dlvr_plugin.tools.survey.preference import (
+from dlvr_plugin.tools.survey.tally import (
     agreement,
     answers_needed,
     binomial_p_value,

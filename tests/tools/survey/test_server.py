@@ -5,8 +5,7 @@ import httpx
 import pytest
 
 from dlvr_plugin.tools.survey.answers import AnswerStore
-from dlvr_plugin.tools.survey.rate_limit import RateLimit
-from dlvr_plugin.tools.survey.server import SurveyServer
+from dlvr_plugin.tools.survey.server import RateLimit, SurveyServer
 from tests.tools.survey.conftest import MANY
 from tests.tools.survey.helpers import body_of, names_in, write_study
 

@@ -1,7 +1,7 @@
 import json
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.tools.survey.static_pages import collect_files
+from dlvr_plugin.tools.survey.pages import collect_files
 from tests.tools.survey.answer_files import write_file
 from tests.tools.survey.helpers import body_of
 

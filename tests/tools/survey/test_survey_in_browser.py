@@ -4,8 +4,7 @@ import cv2
 import numpy as np
 import pytest
 
-from dlvr_plugin.tools.survey.preference import exact_interval
-from dlvr_plugin.tools.survey.tally import count_answers
+from dlvr_plugin.tools.survey.tally import count_answers, exact_interval
 from tests.tools.survey.conftest import PARTICIPANTS
 from tests.tools.survey.helpers import CLIPS, METHODS, NUM_FRAMES, image_of, names_in
 

@@ -5,8 +5,7 @@ import re
 import pytest
 
 from dlvr_plugin.tools.report.figure_style import save_figure
-from dlvr_plugin.tools.survey.preference_figure import draw_preferences
-from dlvr_plugin.tools.survey.tables import format_csv, format_results
+from dlvr_plugin.tools.survey.tables import draw_preferences, format_csv, format_results
 from dlvr_plugin.tools.survey.tally import count_answers
 from tests.tools.survey.helpers import plain_study, simulate
 

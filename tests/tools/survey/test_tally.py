@@ -3,9 +3,8 @@ from dataclasses import replace
 
 import pytest
 
-from dlvr_plugin.tools.survey.preference import exact_interval
 from dlvr_plugin.tools.survey.study import Rules
-from dlvr_plugin.tools.survey.tally import count_answers, count_wins
+from dlvr_plugin.tools.survey.tally import count_answers, count_wins, exact_interval
 from tests.tools.survey.helpers import plain_study, simulate
 
 PAIRS, CLIPS = (('Ours', 'Base'),), ('walk', 'city', 'foliage', 'calendar')

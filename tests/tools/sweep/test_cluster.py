@@ -13,7 +13,7 @@ import pytest
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.tools.sweep import cluster
 from dlvr_plugin.tools.sweep.cluster import ClusterJobs, ClusterRun
-from dlvr_plugin.tools.sweep.run_process import STOPPED
+from dlvr_plugin.tools.sweep.scheduler import STOPPED
 from dlvr_plugin.tools.sweep.sweep_folder import write_sweep
 from tests.tools.sweep.inputs import small_sweep
 

@@ -4,8 +4,7 @@ import numpy as np
 import pytest
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.tools.report.curve_figures import draw_curves
-from dlvr_plugin.tools.report.training_log import Series, smooth
+from dlvr_plugin.tools.report.curve_figures import Series, draw_curves, smooth
 from dlvr_plugin.tools.sweep.curves import add_up, points_of, read_checkpoints, read_curves, stack
 from tests.tools.sweep.inputs import write_scalars
 from tests.tools.sweep.made_sweeps import PROTOCOL, add_measured, make_sweep

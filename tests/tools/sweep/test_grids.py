@@ -2,7 +2,7 @@
 
 import pytest
 
-from dlvr_plugin.options.problems import OptionsError
+from dlvr_plugin.options.yaml_reader import OptionsError
 from dlvr_plugin.tools.sweep.recorded_runs import join_recorded
 from dlvr_plugin.tools.sweep.sweep_file import read_sweep_file
 from dlvr_plugin.tools.sweep.sweep_folder import write_sweep

@@ -3,7 +3,7 @@ from dataclasses import replace
 import pytest
 
 from dlvr_plugin.core.errors import InvalidValueError, UserError
-from dlvr_plugin.options.problems import OptionsError
+from dlvr_plugin.options.yaml_reader import OptionsError
 from dlvr_plugin.tools.sweep.cases import make_plan
 from dlvr_plugin.tools.sweep.check_plan import check_plan
 from dlvr_plugin.tools.sweep.recorded_runs import join_recorded

@@ -4,8 +4,7 @@ from contextlib import nullcontext
 import pytest
 
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.tools.sweep.combined import combine
-from dlvr_plugin.tools.sweep.results import different_versions, read_results
+from dlvr_plugin.tools.sweep.results import combine, different_versions, read_results
 from tests.tools.sweep.made_sweeps import PROTOCOL, add_measured, make_sweep
 
 VALUES = {'psnr': [25.0, 26.0], 'lpips': [0.2, 0.3]}

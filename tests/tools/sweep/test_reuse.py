@@ -4,7 +4,7 @@ from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import InUseError
 from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside, lock_inside
 from dlvr_plugin.tools.sweep.cases import make_plan
-from dlvr_plugin.tools.sweep.reuse import find_reusable, reuse
+from dlvr_plugin.tools.sweep.recorded_runs import find_reusable, reuse
 from dlvr_plugin.tools.sweep.run_state import is_trained
 from dlvr_plugin.tools.sweep.sweep_file import read_sweep_file
 from dlvr_plugin.tools.sweep.sweep_folder import write_sweep

@@ -3,8 +3,7 @@ import signal
 import pytest
 
 from dlvr_plugin.core.errors import StopRequested
-from dlvr_plugin.tools.sweep.live_table import LiveTable
-from dlvr_plugin.tools.sweep.run_log import last_error, read_progress
+from dlvr_plugin.tools.sweep.live_table import LiveTable, last_error, read_progress
 from dlvr_plugin.tools.sweep.scheduler import Scheduler
 from tests.tools.sweep.inputs import small_sweep
 

@@ -4,7 +4,7 @@ import pytest
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.tools.sweep.shared_machine import find_gpus, slot_environment
+from dlvr_plugin.tools.sweep.scheduler import find_gpus, slot_environment
 
 
 def test_parallel_runs_split_cores_and_gpus(monkeypatch):

@@ -61,7 +61,7 @@ def run_here(sweep, case, run, environment):
 def _workspace(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
-    monkeypatch.setattr('dlvr_plugin.tools.sweep.run_process.RunProcess', run_here)
+    monkeypatch.setattr('dlvr_plugin.tools.sweep.scheduler.RunProcess', run_here)
     monkeypatch.setattr('dlvr_plugin.tools.sweep.scheduler._POLL_SECONDS', 0)
     for name, text in (('train', COMMON + TRAIN), ('test', COMMON + TEST), ('s', SWEEP)):
         Path(f'{name}.yml').write_text(text)

@@ -4,7 +4,7 @@ import math
 import numpy as np
 import pytest
 
-from dlvr_plugin.tools.sweep.statistics import Scores, estimate_at_equal, estimate_difference, estimate_mean
+from dlvr_plugin.tools.scoring.bootstrap import Scores, estimate_at_equal, estimate_difference, estimate_mean
 
 
 def equal_weights(values):

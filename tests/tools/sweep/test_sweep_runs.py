@@ -17,7 +17,7 @@ import pytest
 
 from dlvr_plugin import train
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.tools.sweep import run_process
+from dlvr_plugin.tools.sweep import scheduler
 from dlvr_plugin.tools.sweep.sweep_folder import read_sweep
 from tests.conftest import make_clip
 from tests.forkserver import CONTEXT
@@ -90,7 +90,7 @@ def _run(root, flags, forks, folder):
     if folder is not None:
         os.chdir(folder)
     if forks:
-        run_process.start_in_new_group = ForkedCommand
+        scheduler.start_in_new_group = ForkedCommand
     os.environ.update(DLVR_ROOT=str(root), OMP_NUM_THREADS='1', MKL_NUM_THREADS='1')
     out = os.open(root / 'out.txt', os.O_WRONLY | os.O_CREAT | os.O_APPEND)
     for stream in (1, 2):

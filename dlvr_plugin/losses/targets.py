@@ -1,0 +1,85 @@
+"""Matches a loss's output with ground truth of another shape, such as a window of frames or gray in three channels."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from torch import Tensor, nn
+
+from dlvr_plugin.core.basicsr_api import get_logger
+from dlvr_plugin.core.errors import InvalidValueError
+
+# The position and the usual names of a loss's first two arguments.
+_FRAME_KEYS = ((0, 'pred', 'output', 'input', 'x'), (1, 'target', 'gt', 'y'))
+
+
+def find_frame_keys(arguments: Mapping[Any, Any]) -> list[int | str]:
+    """Return the keys of the output and the ground truth among a call's arguments, or [] unless both are tensors.
+
+    >>> find_frame_keys({0: Tensor(), 'weight': Tensor(), 'target': Tensor()}), find_frame_keys({0: Tensor(), 1: True})
+    ([0, 'target'], [])
+    """
+    keys = [key for names in _FRAME_KEYS for key in [name for name in names if name in arguments][:1]]
+    return keys if len(keys) == 2 and all(isinstance(arguments[key], Tensor) for key in keys) else []
+
+
+def accepts_windows(loss: nn.Module) -> bool:
+    """Return the loss's ``accepts_windows``. A subclass with its own ``forward`` does not inherit it."""
+    # torch.compile and the parallel wrappers have their own forward, which passes the inputs on unchanged.
+    is_parallel = isinstance(loss, (nn.DataParallel, nn.parallel.DistributedDataParallel))
+    if (inner := loss._modules.get('module' if is_parallel else '_orig_mod')) is not None:
+        return accepts_windows(inner)
+    owner = next(each for each in (loss, *type(loss).__mro__) if {'accepts_windows', 'forward'} & vars(each).keys())
+    return bool(vars(owner).get('accepts_windows'))
+
+
+def is_window_of(output: Tensor, gt: Tensor) -> bool:
+    """Return True if ``gt`` has a window for each frame in ``output``, which is (B, C, H, W) or (B, 1, C, H, W)."""
+    is_one_frame = output.dim() == 4 or (output.dim() == 5 and output.shape[1] == 1)
+    return is_one_frame and gt.dim() == 5 and len(output) == len(gt)
+
+
+def target_of(name: str, output: Tensor, gt: Tensor) -> Tensor:
+    """Return the ground truth of exactly the restored frames. ``name`` identifies the loss in the error.
+
+    This is the center of a window. One restored frame may have a time axis. Other shapes are returned as they are.
+
+    Raises:
+        InvalidValueError: If a window has an even number of frames.
+    """
+    if is_window_of(output, gt):
+        center = around_center(name, gt)
+        return center if output.dim() == 5 else center[:, 0]
+    return gt.unsqueeze(1) if gt.dim() == 4 and is_window_of(output, gt.unsqueeze(1)) and output.dim() == 5 else gt
+
+
+def around_center(name: str, window: Tensor, radius: int = 0) -> Tensor:
+    """Return the ``2 * radius + 1`` central frames of a window. ``name`` identifies the loss in the error.
+
+    Raises:
+        InvalidValueError: If the window has an even number of frames.
+    """
+    center, is_odd = divmod(window.shape[1], 2)
+    if not is_odd:
+        raise InvalidValueError(
+            f'{name} got one restored frame and a window of {window.shape[1]} ground-truth frames, which has no center '
+            "frame. Set the dataset's num_frame to an odd number."
+        )
+    return window[:, center - radius : center + radius + 1]
+
+
+def report_narrow_output(loss: nn.Module, output: Tensor, gt: Tensor) -> None:
+    """Warn if the ground truth differs along an axis over which the output is broadcast.
+
+    Both tensors have the same number of dimensions. Only the first such call of a loss is checked, because reading the
+    values waits for the GPU.
+    """
+    first = gt[tuple(slice(1) if side == 1 else slice(None) for side in output.shape)]
+    if first.shape == gt.shape or gt.is_meta or getattr(loss, '_has_checked_broadcast', False):
+        return
+    vars(loss)['_has_checked_broadcast'] = True
+    if ((gt - first).abs() > 0).any():
+        get_logger().warning(
+            f'{type(loss).__name__} broadcasts an output {tuple(output.shape)} over ground truth {tuple(gt.shape)}, '
+            'whose channels or samples differ, so the output is trained toward their average. Unless that is intended, '
+            'give the generator the output channels of the ground truth, for example with num_out_ch.'
+        )
