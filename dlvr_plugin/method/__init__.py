@@ -8,5 +8,5 @@ Read it in this order:
 4. ``recipes``: that loss's departures from the paper, each described by one ``Recipe`` object.
 5. ``learned_perceptual_loss``: the wrapper that also trains T. ``_runtime`` fits it into any training loop.
 
-``dlvr_plugin.archs`` and ``dlvr_plugin.losses`` export the public classes and register them with BasicSR.
+``dlvr_plugin.archs`` and ``dlvr_plugin.losses`` export the public classes, and ``basicsr_integration`` registers them.
 """

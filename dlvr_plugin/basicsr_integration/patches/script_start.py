@@ -2,7 +2,7 @@
 
 BasicSR's ``train.py`` has no call that names the plugin, so this wrapper is the way in. It passes the script's stack
 frame to ``start_run``, which needs the script's source and globals. Programs that merely import BasicSR never reach
-it, so they get no bug fixes and keep their behavior.
+it, so they get only the patches that ``registration`` installs.
 """
 
 import atexit

@@ -86,6 +86,8 @@ def _relation(features: Tensor, neighbour: Tensor, delta: float, relation_distan
 def total_loss(content: Tensor, relation: Tensor | None = None, pixel: Tensor | None = None) -> Tensor:
     """Return the sum of the weighted loss terms, skipping terms that are None.
 
+    ``DiscriminativeSpaceModel`` does not call this function, because its host model adds up the terms.
+
     Args:
         content: Scalar content loss.
         relation: Scalar relation loss, or None if there are no neighboring frames.

@@ -23,7 +23,7 @@ class HasOwnLosses(Protocol):
     """Protocol for models that compute losses outside of BasicSR's ``cri_*`` loss modules."""
 
     def current_losses(self) -> list[Tensor]:
-        """Return the losses for the current batch. The optimizer step is skipped if any loss is NaN or infinite."""
+        """Return the losses for the current batch. ``GuardedUpdates`` checks them for NaN and infinity."""
 
 
 @runtime_checkable

@@ -80,7 +80,7 @@ train:
     lr: !!float 1e-5
     weight_decay: 0
     betas: [0.9, 0.99]
-  scheduler:  # counts generator iterations only; T uses the same schedule unless scheduler_t is set
+  scheduler:  # G counts from the end of init_t_iters; T counts from iteration 1, and can have its own scheduler_t
     type: MultiStepLR
     milestones: [200000]
     gamma: 0.5
