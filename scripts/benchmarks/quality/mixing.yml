@@ -1,5 +1,6 @@
 # The generators and the runs of mixing.py.
 generators:  # the option file in options/published, its starting weights, and the runs of each table
+  # iterations gives a control with cheaper steps the training time of the defaults.
   basicvsr:
     file: train_BasicVSR_mixed_losses.yml
     start: basicvsr-reds
@@ -9,6 +10,7 @@ generators:  # the option file in options/published, its starting weights, and t
   edvr:
     file: train_EDVR_S_mixed_losses.yml
     start: edvr-s-pixel
+    iterations: {lpips: 840}
     validation: [defaults]
     test: [defaults, learning, untrained_t, old_t, lpips]
     seeds: {defaults: [0, 1, 2]}
