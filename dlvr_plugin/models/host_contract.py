@@ -252,11 +252,12 @@ def explaining_batch(model: Any, data: dict[str, Any]) -> Iterator[None]:
     try:
         yield
     except (ValueError, RuntimeError, IndexError) as error:
-        if not model.is_train or model.perceptual_calls.seen or isinstance(error, UserError) or is_out_of_memory(error):
+        has_fitted = 'output' in vars(model) or model.perceptual_calls.seen  # an earlier batch has reached G
+        if not model.is_train or has_fitted or isinstance(error, UserError) or is_out_of_memory(error):
             raise
         raise InvalidValueError(
             f'host_model: {model.perceptual_calls.host}.feed_data fails with "{shorten(str(error), 200)}" on lq '
-            f'{tuple(data["lq"].shape)} and gt {tuple(data["gt"].shape)}. {_advise_on_type(model)}'
+            f'{tuple(data["lq"].shape)} and gt {tuple(data["gt"].shape)}. {advise_on_type(model)}'
         ) from error
     gt = vars(model).get('gt')
     if model.is_train and torch.is_tensor(gt) and gt.dim() == 5 and gt.shape[2] != model.window.gt.shape[-3]:
@@ -281,14 +282,15 @@ def describe_wrong_output(model: Any, output: Any) -> str:
     """Return the error message for an output of G that does not contain exactly one set of restored frames."""
     fix = 'Use a custom host model whose pick_output(output) method returns the frames. See docs/own_code.md.'
     if torch.is_tensor(output):
-        fix = f'It must return frames with the shape of gt. {_advise_on_type(model)}'
+        fix = f'It must return frames with the shape of gt. {advise_on_type(model)}'
     return (
         f'network_g ({model.opt["network_g"]["type"]}) and host_model: {model.perceptual_calls.host} turn lq '
         f'{tuple(model.lq.shape)} into {_describe(output)}, but gt has the shape {tuple(model.gt.shape)}. {fix}'
     )
 
 
-def _advise_on_type(model: Any) -> str:
+def advise_on_type(model: Any) -> str:
+    """Return the advice to check the ``generator_type`` of a model with a loss network."""
     choices = ', '.join(f'{kind} (as for {host})' for kind, host in PLAIN_HOSTS.items())
     return (
         f'These are the shapes for generator_type: {model.generator_type}. If network_g or the host model requires '

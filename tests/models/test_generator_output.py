@@ -90,6 +90,25 @@ def test_incompatible_generator_is_rejected_before_any_update(
     assert len(calls) == 1  # a custom network is only observed
 
 
+@pytest.mark.parametrize(
+    'forward', [lambda x: torch.nn.functional.interpolate(x, scale_factor=2, mode='bilinear'), lambda x: x.size(5)]
+)
+def test_generator_that_rejects_the_time_axis_gets_the_generator_types(forward):
+    model = build('VideoBaseModel')
+    model.net_g.register_forward_pre_hook(lambda self, inputs: forward(*inputs))
+    model.feed_data(sample())
+    with pytest.raises(InvalidValueError, match='set generator_type to one of .*image'):
+        model.optimize_parameters(1)
+
+
+def test_batch_norm_with_one_value_names_the_batch_size():
+    model = build('SRModel')
+    model.net_g.register_forward_pre_hook(lambda self, inputs: torch.nn.BatchNorm2d(3)(inputs[0][:1, :, :1, :1]))
+    model.feed_data(sample())
+    with pytest.raises(InvalidValueError, match='batch_size_per_gpu of at least 2'):
+        model.optimize_parameters(1)
+
+
 def test_unsupported_flattened_output_is_rejected():
     model = build('VideoRecurrentModel', network_g='FlatRecurrentNet')
     model.feed_data(sample())

@@ -34,7 +34,7 @@ from dlvr_plugin.core.registries import LOSS_REGISTRY, METRIC_REGISTRY
 from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.core.wrappers import Function, wrap
 from dlvr_plugin.losses.targets import is_window_of
-from dlvr_plugin.models.host_contract import describe_wrong_output
+from dlvr_plugin.models.host_contract import advise_on_type, describe_wrong_output
 from dlvr_plugin.options.locations import repeats_earlier_set
 from dlvr_plugin.options.yaml_reader import dotted, value_at
 from dlvr_plugin.runs.checks.batch_fit import (
@@ -59,27 +59,23 @@ _DATASETS = {'clips': 'VideoRecurrentTestDataset', 'windows': 'VideoTestDataset'
 _NAMES = {'clips': 'whole clips', 'windows': 'windows of frames', 'images': 'single images'}
 _KINDS_OF_NETWORKS = {'clip': 'clips', 'window': 'windows', 'frame': 'images'}
 _PLAIN_TESTS = ('SRModel.test', 'VideoRecurrentModel.test')  # others may pad the frames, as SwinIRModel does
-_ABOUT_SHAPES = re.compile(r'shape|size|channel|dimension|num_frame|unpack \(expected [45]', re.IGNORECASE)
+_ABOUT_SHAPES = re.compile(r'shape|size|channel|dimension|\dD input|num_frame|unpack \(expected [45]', re.IGNORECASE)
+_SHAPE_ERRORS = (AssertionError, IndexError, RuntimeError, ValueError)
 _NETWORKS = {'net_g': 'network_g', 'net_d': 'network_d'}
 _MODEL_KEYS = ('scale', 'model_type', 'host_model', 'generator_type')
 _DATASET_KEYS = ('type', 'gt_size', 'num_frame', 'gt_frames', 'batch_size_per_gpu')
-_IMAGE_GENERATOR = (
-    ' A single-image generator requires SRModel as the host_model, or as the model_type with num_frame: 1 and '
-    'gt_frames: middle.'
-)
+_IMAGE_GENERATOR = ' A single-image generator requires SRModel as the model_type, num_frame: 1 and gt_frames: middle.'
 _IMAGE_LOSS = (
     ' A discriminator or a loss for single frames requires gt_frames: middle. With a recurrent generator, use '
     'VideoRecurrentGANModel, which splits the clips, or a loss for clips such as LPIPSLoss.'
 )
 
 
-# Explains why a validation loop cannot process a dataset, before the first validation or when it has failed.
-# Each of BasicSR's model classes has its own loop, which accepts only one kind of sample: images, windows or whole
-# clips.
-
-
 def find_misfit(model: Any, section: str, dataset: Any, *, is_padded: bool) -> str | None:
-    """Return why a known model cannot validate on the first sample of a known dataset, without running the model."""
+    """Return why a known model cannot validate on the first sample of a known dataset, without running the model.
+
+    Each of BasicSR's model classes has its own loop, which accepts only images, windows or whole clips.
+    """
     if not (is_known_code(model) and is_known_code(dataset) and has_stock_loop(type(model))):
         return None
     opt, spec, dataset = model.opt, trusted_spec(model.opt), isolated(dataset)
@@ -224,11 +220,16 @@ def _explain_batch(model: Any, section: str, error: Exception, part: str, output
     if part != 'net_g' and output is not None and (problem := _compare_output(model, section, part, output, gt)):
         return f'{error} {problem}' if isinstance(error, UserError) else problem
     text = str(error)
-    is_shape_error = isinstance(error, (AssertionError, RuntimeError, ValueError)) and _ABOUT_SHAPES.search(text)
-    has_clips = 'conv2d' in text and lq.dim() == 5
+    is_shape_error = isinstance(error, _SHAPE_ERRORS) and _ABOUT_SHAPES.search(text)
+    has_clips = ('conv2d' in text or '5D input' in text) and lq.dim() == 5
     if isinstance(error, UserError) or not is_shape_error or not (part in _NETWORKS or has_clips):
         return None
-    hint = (_IMAGE_GENERATOR if part == 'net_g' else _IMAGE_LOSS) * has_clips
+    if 'more than 1 value per channel' in text:
+        hint = f' Batch normalization requires datasets.{section}.batch_size_per_gpu of at least 2, or larger crops.'
+    elif part == 'net_g' and hasattr(model, 'generator_type'):
+        hint = f' {advise_on_type(model)}'
+    else:
+        hint = (_IMAGE_GENERATOR if part == 'net_g' else _IMAGE_LOSS) * has_clips
     report = _report(model, section, part, {'lq': lq, 'output': output, 'gt': gt})
     return f'{report}{hint}\nThe error was: {error}{_place_in_custom_module(error)}'
 
