@@ -42,6 +42,7 @@ DESCRIPTION = 'description'  # key of the description in a checkpoint, and in th
 SAFETENSORS = '.safetensors'
 # State dict keys in order of preference, including the names that other frameworks use.
 _STATE_DICT_KEYS = ('params_ema', 'params', 'params-ema', 'state_dict', 'model_state_dict', 'model', 'net')
+_FOLDER_ATTRIBUTE = 0x10  # of MS-DOS, in a zip archive
 _ZIP_SIGNATURE = b'PK\3\4'
 
 
@@ -341,6 +342,9 @@ def _checked_archive(file: BinaryIO, path: Path) -> BinaryIO:
     """Verify the checksums of a zip archive, which PyTorch ignores, and return it in PyTorch's layout."""
     with zipfile.ZipFile(file) as archive:
         if all(member.compress_type == zipfile.ZIP_STORED for member in archive.filelist):
+            # The attributes have no checksum, and PyTorch skips the data of a member that they mark as a folder.
+            if any(member.external_attr & _FOLDER_ATTRIBUTE and member.file_size for member in archive.filelist):
+                raise zipfile.BadZipFile('a file is marked as a folder')
             archive.filelist = [member for member in archive.filelist if member.CRC]  # 0 if saved without checksums
             if archive.testzip() is not None:
                 raise zipfile.BadZipFile('checksum mismatch')

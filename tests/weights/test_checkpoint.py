@@ -72,6 +72,15 @@ def test_flipped_bit_in_weights_is_detected(tmp_path):
         read_checkpoint(path)
 
 
+def test_tensor_that_a_flipped_bit_marks_as_a_folder_is_detected(tmp_path):
+    torch.save({'params': {'weight': torch.arange(6.0)}}, path := tmp_path / 'net.pth')
+    content = bytearray(path.read_bytes())
+    content[content.rindex(b'net/data/0') - 8] ^= 16  # the external attributes in the central directory
+    path.write_bytes(content)
+    with pytest.raises(ValueError, match='net.pth.*corrupt'):
+        read_checkpoint(path)
+
+
 def test_failed_write_preserves_previous_file(tmp_path, monkeypatch):
     path = tmp_path / 'net.pth'
     write_checkpoint(path, {'a': torch.ones(3)})

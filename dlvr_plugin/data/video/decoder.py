@@ -3,6 +3,7 @@
 from collections.abc import Callable, Generator, Iterator
 from dataclasses import dataclass, field
 from fractions import Fraction
+from itertools import groupby
 from os import SEEK_END
 from pathlib import Path
 
@@ -298,6 +299,8 @@ def _deinterlace(
     """Deinterlace frames by interpolating the lines of the later field. Timestamps are unchanged."""
     selection = 'deint=interlaced' if order is None else f'deint=all:parity={order}'
     timed = (Timed(frame, pts, frame.duration or 0) for frame, pts in frames)
-    for coded, (whole,) in run_filter(timed, 'bwdif', f'mode=send_frame:{selection}', outputs=1):
-        whole.duration = coded.duration
-        yield whole, coded.pts
+    # A filter would scale all frames to the size of its first, which would hide a change of the size from the reader.
+    for _, part in groupby(timed, lambda each: (each.frame.height, each.frame.width)):
+        for coded, (whole,) in run_filter(part, 'bwdif', f'mode=send_frame:{selection}', outputs=1):
+            whole.duration = coded.duration
+            yield whole, coded.pts

@@ -18,7 +18,18 @@ from dlvr_plugin.data.video.source import TimedImage, VideoSource
 from dlvr_plugin.tools.restoration.output import VideoOptions, VideoSegments
 from tests.cli.restore_files import write_model
 from tests.data.video.ffmpeg_videos import ffmpeg
-from tests.data.video.field_videos import FILM, FLAGGED, LOSSLESS, NTSC, film, pull_down, soft_telecine, weave, write
+from tests.data.video.field_videos import (
+    FILM,
+    FLAGGED,
+    LOSSLESS,
+    MPEG2,
+    NTSC,
+    film,
+    pull_down,
+    soft_telecine,
+    weave,
+    write,
+)
 
 FILM_RATE = Fraction(24000, 1001)
 GAP = (*LOSSLESS, '-vf', r'select=not(between(n\,22\,44))', '-fps_mode', 'passthrough')
@@ -271,3 +282,10 @@ def test_following_the_advice_of_errors_ends_in_success(
         assert steps - advice.keys() or any(advice[step] - advice.keys() for step in steps), flags
     assert '--field-order progressive' in advice.get('', {'--field-order progressive'})
     assert advice.keys() <= {'', '--inverse-telecine'}
+
+
+def test_deinterlacing_does_not_hide_a_changing_frame_size(tmp_path):
+    parts = [write(tmp_path / f'{size[0]}.m2v', film(4, size), NTSC, *MPEG2) for size in ((48, 64), (64, 96))]
+    (video := tmp_path / 'joined.m2v').write_bytes(b''.join(each.read_bytes() for each in parts))
+    with pytest.raises(DataError, match='size changes from 64x48 to 96x64'):
+        list(reader.read_frames(video, deinterlace=True, field_order='tff'))
