@@ -237,11 +237,14 @@ class _Loader(yaml.SafeLoader):
             )
         children = [] if isinstance(node, yaml.ScalarNode) else node.value
         if isinstance(node, yaml.MappingNode):
-            children, seen = itertools.chain(*node.value), dict[str, yaml.Node]()
+            children, seen = itertools.chain(*node.value), dict[object, yaml.Node]()
             for name, _ in node.value:
-                if name.tag not in _KEY_TAGS or not isinstance(name, yaml.ScalarNode):
+                if not isinstance(name, yaml.ScalarNode):
+                    raise self._error(name, 'a key must be text, not a list or a section. Put it in quotes.')
+                if name.tag not in _KEY_TAGS:
                     raise self._error(name, f'the key {_shorten(name.value)} must be text. Put it in quotes.')
-                if (first := seen.setdefault(name.value, name)) is not name:
+                key = self._build_scalar(name) if name.tag == f'{_CORE}int' else name.value  # 1 and 01 are one key
+                if (first := seen.setdefault(key, name)) is not name:
                     message = f'duplicate key {name.value}, first defined at {self._place(first)}. Remove one of them.'
                     raise self._error(name, message)
         for child in children:

@@ -159,3 +159,10 @@ def test_lock_does_not_follow_symlink(tmp_path):
     with pytest.raises(OSError, match=r'\.run\.lock'), FolderLock(lock_beside(tmp_path / 'run'), 'run'):
         pass
     assert (tmp_path / 'precious').read_text() == 'precious'
+
+
+def test_file_of_another_program_that_resembles_a_lock_is_kept(tmp_path):
+    (file := tmp_path / '.lock').write_bytes(b'worker 12 on host\n')
+    with FolderLock(file, tmp_path):
+        pass
+    assert file.read_bytes() == b'worker 12 on host\n'

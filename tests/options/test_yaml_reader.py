@@ -82,6 +82,8 @@ def test_unsafe_tags_are_rejected(tmp_path, value):
         ('a: !!timestamp today\n', r"x\.yml:1: 'today' .*!!timestamp"),
         ('yes: 1\n', r"x\.yml:1: .*key 'yes'.*quotes"),
         ('? {a: 1}\n: 2\n', r'x\.yml:1: .*key .*quotes'),
+        ('name: {{name}}\n', r'x\.yml:1: a key must be text, not a list or a section'),
+        ('1: x\n01: y\n', r'x\.yml:2: duplicate key 01'),
         ('a: {<<: 1}\n', r'x\.yml:1, column 9: .*merging'),
         ('{<<: {a: 1}, <<: {a: 2}}', r'x\.yml:1: duplicate key <<'),
         ('a: \x07\n', r'x\.yml: .*special characters'),

@@ -23,7 +23,7 @@ from dlvr_plugin.core.platforms import IS_WINDOWS
 _GRACE_SECONDS = 0.5  # a killed process takes a moment to exit
 _RETRIES = 20
 _UNSUPPORTED = {errno.ENOLCK, errno.ENOSYS, errno.ENOTSUP, errno.EOPNOTSUPP}
-_HOLDER = re.compile(rb'\w+ (\d+ on .*)\n')
+_HOLDER = re.compile(rb'p?rocess (\d+ on .*)\n')
 _START = 1  # of the holder's name in the file, because Windows bars access to the locked first byte
 
 

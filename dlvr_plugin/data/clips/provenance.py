@@ -37,7 +37,12 @@ class Doubt(NamedTuple):
 
 def read_description(root: Path) -> dict[str, Any]:
     """Return the description that ``dlvr data prepare`` stored in a dataset, or an empty dict for other datasets."""
-    return upgrade_description(read_json(root / DESCRIPTION)) if os.path.isfile(root / DESCRIPTION) else {}
+    if not os.path.isfile(file := root / DESCRIPTION):
+        return {}
+    try:
+        return upgrade_description(read_json(file))
+    except (AttributeError, KeyError, TypeError) as error:
+        raise DataError(f'{file} is corrupt ({error!r}). Prepare the dataset again, or remove this file.') from error
 
 
 def locate(root: Path, stored: str) -> Path:

@@ -156,7 +156,7 @@ def _root(squares: Tensor) -> Tensor:
     return (squares + _SMALLEST_ERROR**2).sqrt() - _SMALLEST_ERROR
 
 
-# The terms that make added detail follow the scene instead of the input's pixel grid. They are not in the paper.
+# The terms that make added detail follow the scene instead of the input's pixel grid.
 # All terms take clips (B, T, C, H, W) in [0, 1], and optional non-negative pixel weights of the same shape.
 
 

@@ -9,7 +9,6 @@ from typing import Any
 import torch
 from basicsr.models import build_model
 from basicsr.utils import get_root_logger, get_time_str
-from torch.utils.tensorboard import SummaryWriter
 
 from dlvr_plugin.core.errors import DivergenceError, InvalidValueError, StopRequested
 from dlvr_plugin.core.filesystem.run_folder import RunFolder
@@ -174,6 +173,8 @@ def train(opt: dict[str, Any], opt_file: str, given: GivenOptions) -> None:
                 keep_option_file(option_file, folder.path / Path(opt_file).name, done)
                 if tb_folder is not None:
                     # Purge events that a killed run logged after its last checkpoint, since those iterations repeat.
+                    from torch.utils.tensorboard import SummaryWriter  # a dry run works without it
+
                     tb_logger = SummaryWriter(str(tb_folder), purge_step=done + 1 if folder.goes_on else None)
             get_root_logger().info(describe_devices(opt, opt['train'].get('accum_iter') or 1))
             try:
@@ -201,7 +202,7 @@ def _prepare(opt: dict[str, Any], given: GivenOptions, stop_request: StopRequest
 class TrainingLoop:
     """The main training loop, which handles optimization, logging, validation, checkpointing and stop requests."""
 
-    def __init__(self, training: Training, tb_logger: SummaryWriter | None, stop_request: StopRequest) -> None:
+    def __init__(self, training: Training, tb_logger: Any, stop_request: StopRequest) -> None:
         self.training, self.tb_logger, self.stop_request = training, tb_logger, stop_request
         self.opt, self.model, self.position = training.opt, training.model, training.position
         self.logger = get_root_logger()

@@ -17,6 +17,7 @@ import torch
 import torch.distributed as dist
 from torch.nn.parallel import DistributedDataParallel
 
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
 from dlvr_plugin.runs.training.protocols import WARM_UPS
 
@@ -169,8 +170,11 @@ def _wait_for_tasks(store: dist.Store, world_size: int) -> None:
     # started the other processes in its own way.
     is_step = int(os.environ.get('SLURM_STEP_ID', _FIRST_SPECIAL_STEP)) < _FIRST_SPECIAL_STEP
     seconds = _LATE_SECONDS if is_step else _WRONG_SECONDS
+    keys = [f'task {rank}' for rank in range(world_size)]
     try:
-        store.wait([f'task {rank}' for rank in range(world_size)], timedelta(seconds=seconds))
+        if is_step and not store.check(keys):
+            get_logger().info(f'Waiting up to {seconds:.0f} seconds for the other tasks of this job step.')
+        store.wait(keys, timedelta(seconds=seconds))
     except RuntimeError as error:
         problem = f'some of the {world_size} tasks have not started after {seconds:.0f} seconds'
         raise InvalidValueError(

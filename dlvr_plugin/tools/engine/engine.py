@@ -72,9 +72,7 @@ class EngineOptions:
     tile: Annotated[int, NOT_NEGATIVE] = 0  # tile size in input pixels, including the overlap; 0 for no tiling
     tile_overlap: Annotated[int, NOT_NEGATIVE] = 32  # pixels that a tile extends past the center of a seam
     tile_bits: Literal[8, 16] = 16  # bit depth at which the tiled frames of a whole-clip network wait
-    has_full_tiles: bool = (
-        False  # do not shrink the tiles to fit the frame evenly, for networks that reject other sizes
-    )
+    has_full_tiles: bool = False  # keep the tile size instead of dividing the frame evenly, for fixed-size networks
     # Weight of the restored frame when it is blended with the bicubically upscaled input.
     strength: Annotated[float, Range(minimum=0, maximum=1)] = 1.0
     # Strength of the flicker removal for single-image networks (see ``steady_step``); 0 disables it.

@@ -1,5 +1,7 @@
 """Result tables, and their rendering as text, Markdown, LaTeX and CSV, with escaped names."""
 
+# ruff: noqa: RUF001
+
 import csv
 import io
 import math
@@ -50,9 +52,6 @@ _MARKS: dict[Style, tuple[str, str]] = {  # of the best and the second-best valu
     'latex': (r'\textbf{%s}', r'\underline{%s}'),
 }
 _LEGENDS = {'terminal': 'Bold: best, underlined: second best.', 'text': '*: best, _: second best.'}
-
-
-# ruff: noqa: RUF001
 
 
 def escape_latex(text: str) -> str:
