@@ -7,6 +7,7 @@ low-quality size.
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields
 from functools import partial
+from itertools import accumulate
 from pathlib import Path
 from typing import Annotated, Any, ClassVar
 
@@ -220,6 +221,7 @@ class ClipTestDataset(Dataset):
             for problem in reader.cut_videos.values():
                 get_root_logger().warning(f'{self.name}: {problem}.')
         self.data_info = self._list_frames()
+        self._starts = dict(zip(self._lengths, accumulate(self._lengths.values(), initial=0), strict=False))
 
     @property
     def _source(self) -> RecentFrames:
@@ -280,7 +282,7 @@ class ClipTestDataset(Dataset):
     def __getitem__(self, index: int) -> dict[str, Any]:
         if not self.is_windowed:
             clip = self.folders[index]
-            first = self.data_info['folder'].index(clip)
+            first = self._starts[clip]
             frames = list(range(self._lengths[clip]))
             paths = self.data_info['lq_path'][first : first + len(frames)]
             return {**self._read(clip, frames, frames), 'folder': clip, 'lq_path': paths}
@@ -295,7 +297,7 @@ class ClipTestDataset(Dataset):
 
     def read_frames(self, index: int) -> Iterator[dict[str, Any]]:
         """Yield ``lq`` (3, h, w), ``gt`` (3, H, W) and ``lq_path`` for each frame of a clip, one at a time."""
-        first = self.data_info['folder'].index(clip := self.folders[index])
+        first = self._starts[clip := self.folders[index]]
         for frame in range(self._lengths[clip]):
             tensors = {name: each[0] for name, each in self._read(clip, [frame], [frame]).items()}
             yield {**tensors, 'lq_path': self.data_info['lq_path'][first + frame]}

@@ -1,7 +1,7 @@
 """Inference on validation and test datasets of any type, optionally split across processes."""
 
 import re
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Generator, Iterator
 from dataclasses import dataclass
 from itertools import groupby
@@ -51,7 +51,8 @@ def list_frames(dataset: Dataset[Any]) -> list[tuple[str, int, int]]:
     if length == len(info['idx']):
         counts = [text.split('/') for text in info['idx']]
         return [(clip, int(i), int(n)) for clip, (i, n) in zip(info['folder'], counts, strict=True)]
-    return [(clip, 0, info['folder'].count(clip)) for clip in dataset.folders]  # type: ignore[attr-defined]
+    lengths = Counter(info['folder'])
+    return [(clip, 0, lengths[clip]) for clip in dataset.folders]  # type: ignore[attr-defined]
 
 
 def has_whole_clips(dataset: Any) -> bool:
