@@ -21,6 +21,7 @@ from torch import Tensor
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InvalidValueError
 
+_FAR = 1e6  # pixels; outside of any frame
 LARGE_OFFSET = 50  # pixels; BasicSR's threshold
 # Device types on which grid sampling is faster than torchvision's operator. Only CPUs have been benchmarked.
 SAMPLED_ON = frozenset({'cpu'})
@@ -80,8 +81,9 @@ def modulated_deform_conv(
         sampled = x.device.type in SAMPLED_ON
     if sampled:
         return _convolve_samples(x, offset, weight, bias, mask, *geometry)
-    dtype = torch.promote_types(x.dtype, torch.float32)  # torchvision's operator does not support half precision
-    offset = offset.to(dtype).nan_to_num(nan=torch.finfo(dtype).max)  # NaN would cause a segmentation fault
+    dtype = torch.promote_types(x.dtype, torch.float32)  # torchvision's operator does not support bfloat16
+    # torchvision reads out of bounds for NaN on a CPU, and for a position beyond int32 in its CUDA backward pass.
+    offset = offset.to(dtype).nan_to_num(nan=_FAR).clamp(-_FAR, _FAR)
     bias, mask = (None if part is None else part.to(dtype) for part in (bias, mask))
     return torchvision.ops.deform_conv2d(x.to(dtype), offset, weight.to(dtype), bias, *geometry, mask)
 

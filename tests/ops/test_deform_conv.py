@@ -151,3 +151,12 @@ def test_deform_conv_compiles_without_graph_breaks(monkeypatch):
     expected = run(sampled_deform_conv, tensors, padding=1)
     for name, result in run(compiled, tensors, padding=1).items():
         torch.testing.assert_close(result, expected[name], msg=name)
+
+
+@pytest.mark.parametrize('bad', [math.nan, math.inf, -math.inf, 3e9])
+def test_offsets_that_reach_torchvision_fit_into_int32(monkeypatch, bad):
+    seen = []
+    monkeypatch.setattr('torchvision.ops.deform_conv2d', lambda x, offset, *_: seen.append(offset))
+    offset = torch.full((1, 18, 4, 4), bad)
+    modulated_deform_conv(torch.rand(1, 2, 4, 4), offset, torch.rand(2, 2, 3, 3), padding=1, sampled=False)
+    assert 2**15 < seen[0].abs().min() <= seen[0].abs().max() < 2**30

@@ -107,6 +107,23 @@ class ClipFrame:
     is_scored: bool = True  # False if the frame only precedes the next one, for its temporal metrics
 
 
+@contextmanager
+def exact_convolutions() -> Iterator[None]:
+    """Switch off TF32 and autotuning in cuDNN's convolutions, whichever API a script has used to configure TF32."""
+    cudnn: Any = torch.backends.cudnn
+    # Since PyTorch 2.9, reading allow_tf32 raises an error once a script has set fp32_precision.
+    conv = getattr(cudnn, 'conv', None)
+    owner, name, exact = (conv, 'fp32_precision', 'ieee') if conv else (cudnn, 'allow_tf32', False)
+    before = getattr(owner, name), cudnn.benchmark
+    setattr(owner, name, exact)
+    cudnn.benchmark = False
+    try:
+        yield
+    finally:
+        setattr(owner, name, before[0])
+        cudnn.benchmark = before[1]
+
+
 def score_clip(
     frames: Iterable[ClipFrame],
     measurements: Mapping[str, Sequence[Measurement]],
@@ -153,7 +170,7 @@ def score_clip(
         done: Scores = {}
         if uses_device:
             # TF32 would round LPIPS. The setting is process-wide, so the pool's threads must not change it.
-            with torch.backends.cudnn.flags(enabled=True, allow_tf32=False):
+            with exact_convolutions():
                 done = measure(frame, restored, truth, None)
         if pool is None:
             yield frame.index, measure(frame, restored, truth, done)

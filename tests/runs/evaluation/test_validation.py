@@ -23,7 +23,7 @@ from dlvr_plugin.metrics.dists import DISTS_WEIGHTS
 from dlvr_plugin.metrics.lpips_metric import LPIPS_WEIGHTS, LpipsDistance
 from dlvr_plugin.metrics.psnr_ssim import psnr
 from dlvr_plugin.metrics.tof import tof
-from dlvr_plugin.runs.evaluation.measuring import Measurement, load_metrics
+from dlvr_plugin.runs.evaluation.measuring import Measurement, exact_convolutions, load_metrics
 from dlvr_plugin.runs.evaluation.protocol import Protocol
 from dlvr_plugin.runs.evaluation.validation import validate
 from dlvr_plugin.runs.evaluation.validation_results import log_results
@@ -153,7 +153,8 @@ def test_gpu_metrics_run_in_the_main_thread_without_tf32(tmp_path, monkeypatch):
 
     def features(*args):
         is_main = threading.current_thread() is threading.main_thread()
-        places.add((is_main, torch.backends.cudnn.allow_tf32))
+        conv = getattr(torch.backends.cudnn, 'conv', None)
+        places.add((is_main, conv.fp32_precision == 'tf32' if conv else torch.backends.cudnn.allow_tf32))
         return original(*args)
 
     monkeypatch.setattr(LpipsDistance, 'features', features)
@@ -385,3 +386,14 @@ def test_real_esrgan_validation_skips_training_degradations(tmp_path):
     validate(model, DataLoader(Images()), 7, writer)
     assert np.isfinite(writer.scalars['metrics/images/psnr', 7])
     assert model.is_train
+
+
+@pytest.mark.skipif(not hasattr(torch.backends.cudnn, 'conv'), reason='requires PyTorch 2.9')
+@pytest.mark.parametrize('precision', ['ieee', 'tf32'])
+def test_exact_convolutions_keep_the_setting_of_the_current_tf32_api(request, precision):
+    conv = torch.backends.cudnn.conv
+    before, conv.fp32_precision = conv.fp32_precision, precision
+    request.addfinalizer(lambda: setattr(conv, 'fp32_precision', before))
+    with exact_convolutions():
+        assert conv.fp32_precision == 'ieee'
+    assert conv.fp32_precision == precision
