@@ -70,7 +70,7 @@ def test_tied_weights_are_exported_as_separate_tensors(tmp_path):
     [
         ({}, 'net.pth.*no weights.*params'),
         ({'a': torch.eye(2).to_sparse()}, 'sparse tensor'),
-        ({'a': torch.empty(2, device='meta')}, 'meta tensor'),
+        ({'a': torch.empty(2, device='meta')}, 'a is a meta'),
         ({'a': torch.ones(1).expand(10**6, 10**6)}, r'net.pth.* 4 bytes .*\(1000000, 1000000\)'),
     ],
 )

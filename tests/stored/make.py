@@ -145,9 +145,7 @@ def make_all(is_first: bool) -> None:
 
 def answer_all(folder: Path, number: int) -> None:
     """Submit answers to all questions for one participant of a user study."""
-    from dlvr_plugin.tools.survey.answer_record import read_answer
-
-    from dlvr_plugin.tools.survey.answers import AnswerStore
+    from dlvr_plugin.tools.survey.answers import AnswerStore, read_answer
     from tests.tools.survey.helpers import body_of
 
     store = AnswerStore(folder)
