@@ -17,7 +17,7 @@ from torch import Tensor
 
 from dlvr_plugin.core.errors import CheckpointError, DataError, UserError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
-from dlvr_plugin.method.recipes.backbone import RESNET18_URL
+from dlvr_plugin.method.recipes.backbone_network import RESNET18_URL
 from dlvr_plugin.tools.conversion.published_weights import convert
 from dlvr_plugin.weights.checkpoint import checkpoint_bytes, read_weights
 from dlvr_plugin.weights.downloads import download_file

@@ -26,7 +26,7 @@ _MOVED = {
         'method.paper.temporal_conv': 'method.paper.layers',
         'method.random_shift': 'method.recipes.random_shift',
         'method.recipes.antialiasing_terms': 'method.recipes.terms',
-        'method.recipes.backbone_network': 'method.recipes.backbone',
+        'method.recipes.backbone': 'method.recipes.backbone_network',
         'method.recipes.choice': 'method.recipes.builtin',
         'method.recipes.excess_penalty': 'method.recipes.terms',
         'method.recipes.grid_penalty': 'method.recipes.terms',

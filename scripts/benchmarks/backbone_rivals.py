@@ -10,7 +10,7 @@ from torch import nn
 from torch.nn.utils.parametrizations import spectral_norm
 
 from dlvr_plugin import LearnedPerceptualLoss
-from dlvr_plugin.method.recipes.backbone import BackboneNetT
+from dlvr_plugin.method.recipes.backbone_network import BackboneNetT
 from dlvr_plugin.method.recipes.builtin import BACKBONE
 
 _PARTS: dict[str, dict[str, Any]] = {'frozen': {'learned_weight': 0}, 'learned': {'frozen_weights': (0, 0, 0, 0)}}

@@ -8,7 +8,7 @@ import torch.nn.functional as F
 
 from dlvr_plugin.core.errors import CheckpointError, UserError
 from dlvr_plugin.method.learned_perceptual_loss import LearnedPerceptualLoss
-from dlvr_plugin.method.recipes import backbone
+from dlvr_plugin.method.recipes import backbone_network
 from tests.method.calls import assert_near, assert_same, blurred_pair, pair, seeded_loss, state_of, step
 from tests.method.references import huber, window_means
 
@@ -19,7 +19,7 @@ def resnet(blocks):
     torch.manual_seed(1)
     net = models.ResNet(models.BasicBlock, 4 * [blocks]).requires_grad_(False)
     if blocks == 1:
-        keys = net.load_state_dict(torch.load(backbone.BUNDLED_BACKBONE), strict=False)
+        keys = net.load_state_dict(torch.load(backbone_network.BUNDLED_BACKBONE), strict=False)
         assert {key.partition('.')[0] for key in keys.missing_keys} == {'layer4', 'fc'}
     else:
         net(torch.randn(2, 3, 64, 64))
@@ -131,7 +131,7 @@ def test_flat_batch_does_not_outweigh_a_textured_one(level):
 
 
 def test_bundled_weights_are_small():
-    assert backbone.BUNDLED_BACKBONE.stat().st_size < 4e6
+    assert backbone_network.BUNDLED_BACKBONE.stat().st_size < 4e6
 
 
 def test_state_contains_the_backbone(resnet18_file, tmp_path):
@@ -181,11 +181,11 @@ def test_download_is_verified_and_cached_under_the_name_of_the_model(resnet18_fi
     published = tmp_path / 'timm/resnet18.a1_in1k/resolve/0/model.safetensors'
     published.parent.mkdir(parents=True)
     published.write_bytes(content)
-    monkeypatch.setattr(backbone, 'RESNET18_URL', published.as_uri())
+    monkeypatch.setattr(backbone_network, 'RESNET18_URL', published.as_uri())
     monkeypatch.setattr(torch.hub, 'get_dir', lambda: str(tmp_path / 'hub'))
     with pytest.raises(UserError, match='altered'):
         LearnedPerceptualLoss(backbone='resnet18')
-    monkeypatch.setattr(backbone, 'RESNET18_SHA256', hashlib.sha256(content).hexdigest())
+    monkeypatch.setattr(backbone_network, 'RESNET18_SHA256', hashlib.sha256(content).hexdigest())
     expected = state_of(seeded_loss(backbone=resnet18_file))
     assert_same(state_of(seeded_loss(backbone='resnet18')), expected)
     published.unlink()

@@ -5,7 +5,7 @@ from functools import partial
 from typing import Literal, NamedTuple
 
 from dlvr_plugin.method.paper.loss_network import LossNetT
-from dlvr_plugin.method.recipes.backbone import BackboneNetT
+from dlvr_plugin.method.recipes.backbone_network import BackboneNetT
 from dlvr_plugin.method.recipes.bundled_t import CLASSIFIER_CHANNELS, bundled_network
 from dlvr_plugin.method.recipes.recipe import Recipe, Term
 from dlvr_plugin.method.recipes.terms import (
