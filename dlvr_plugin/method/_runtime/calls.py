@@ -1,4 +1,4 @@
-"""What a run can observe about the calls of a loss, and what a loss can observe about its caller.
+"""Records the calls of the plugin's losses for a run, and inspects the call stack for a loss.
 
 Forward hooks are not enough, because a model may call ``forward`` directly, or build a loss during its step.
 """

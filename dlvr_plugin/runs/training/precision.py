@@ -1,4 +1,4 @@
-"""How the networks compute: mixed precision, memory format, compilation and deterministic algorithms."""
+"""Mixed precision, memory format, compilation and deterministic algorithms for the networks of a run."""
 
 import os
 import re
