@@ -39,6 +39,7 @@ class Capabilities:
         own_validation: The classes among them with a custom validation loop.
         loop_options: The values of the loop options that are set and that the plugin must apply, by dotted key.
         left_to_fork: The dotted keys of the plugin's options that the script or the model reads itself.
+        uses_plugin: Whether a ``dlvr`` command runs the file, or the file names a class or an option of the plugin.
         has_safeguards: Whether the loop is the plugin's or BasicSR's unmodified one.
         has_data_order: Whether the plugin may replace the sampler, which exact resuming requires.
         has_wandb_setup: Whether the plugin may replace the setup of Weights & Biases.
@@ -48,6 +49,7 @@ class Capabilities:
     own_validation: frozenset[type]
     loop_options: Mapping[str, Any]
     left_to_fork: tuple[str, ...]
+    uses_plugin: bool = True
     has_safeguards: bool = True
     has_data_order: bool = True
     has_wandb_setup: bool = True

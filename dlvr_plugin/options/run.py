@@ -6,6 +6,7 @@ from typing import Annotated, Any, Literal
 
 from dlvr_plugin.core.choices import GeneratorType
 from dlvr_plugin.core.declarations import ANOTHER_ORDER, FREE, NOT_NEGATIVE, FolderName, OnResume, Range
+from dlvr_plugin.core.mistakes import Check
 from dlvr_plugin.core.registries import MODEL_REGISTRY
 from dlvr_plugin.options.basicsr_classes import ModelOptions, datasets, declared_of, models, options_of
 from dlvr_plugin.options.registered import is_of_basicsr, metrics, networks, once_a_registry
@@ -19,7 +20,7 @@ _OTHER_MODEL = OnResume('refused', 'the training state belongs to a different mo
 _OTHER_NETWORK = OnResume('refused', 'the saved weights belong to a different network')
 _OTHER_SCALE = OnResume('refused', 'the networks were trained for a different scale')
 _OTHER_SEED = OnResume(note='if no seed is set, the saved seed is used')
-_FREE = ('name', 'imports', 'find_unused_parameters', 'dist_params', 'path', 'val', 'logger')
+_FREE = ('name', 'imports', 'allow', 'find_unused_parameters', 'dist_params', 'path', 'val', 'logger')
 _NUM_GPU = Annotated[int, NOT_NEGATIVE] | Literal['auto']
 _PORT = Annotated[int, Range(minimum=1, maximum=65535)]
 # NumPy requires 32-bit seeds. The limit leaves room for the offsets that ranks and workers add.
@@ -60,6 +61,7 @@ def _top_level(name: str, model: ModelOptions, is_train: bool) -> Section:
     options = {
         'name': Option(FolderName, 'name of the run and its output folder', is_required=True),
         'imports': Option(list[TEXT] | None, 'modules or Python files that register custom classes'),
+        'allow': Option(list[Check] | None, 'checks that do not stop the run, because their finding is intended'),
         'num_gpu': Option(
             _NUM_GPU, 'number of GPUs; 0 uses the CPU, auto uses all GPUs', is_required=True, on_resume=ANOTHER_ORDER
         ),

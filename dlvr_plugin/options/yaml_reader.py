@@ -16,6 +16,7 @@ import yaml
 
 from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.filesystem.regular_files import decode_text, read_regular
+from dlvr_plugin.core.mistakes import Check
 from dlvr_plugin.core.names import BACKSLASH_HINT, nearest_beside, shorten
 from dlvr_plugin.core.user_modules import UserModuleError, load_user_classes
 from dlvr_plugin.stored.options import upgrade_option_file
@@ -54,6 +55,7 @@ class Problem:
     message: str  # the expected value, the actual value and the fix
     is_missing: bool = False
     is_harmless: bool = False  # True if the problem is only a warning
+    check: Check | None = None  # the entry of allow that overrides it
 
 
 def dotted(key: KeyPath) -> str:

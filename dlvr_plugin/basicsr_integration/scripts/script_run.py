@@ -128,7 +128,7 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
     datasets = partial(build_explained_dataset, run_options=opt)
     _adapt(script, {'get_root_logger': open_script_log, 'make_exp_dirs': _make_folders, 'build_dataset': datasets})
     _choose_default_weights(opt)
-    if capabilities.loop_options or uses_plugin(opt):
+    if capabilities.uses_plugin:
         notes = resolve_output_paths(opt, root) + find_existing_lmdbs(opt)
         disable_clip_caches(opt)
         run = _ScriptRun(opt, capabilities, notes=notes, warnings=warnings)
@@ -155,8 +155,10 @@ def build_without_start(build_model: Callable[..., Any], opt: dict[str, Any], pi
 
 def _inspect_script(opt: dict[str, Any], pipeline: FrameType) -> Capabilities:
     script = pipeline.f_globals
+    capabilities = decide_capabilities(opt, source_of(sys.modules.get(script['__name__'])))
     return replace(
-        decide_capabilities(opt, source_of(sys.modules.get(script['__name__']))),
+        capabilities,
+        uses_plugin=bool(capabilities.loop_options) or uses_plugin(opt),
         has_safeguards=hash_source(pipeline.f_code) in (_STOCK_TRAINING_LOOP, _STOCK_TEST_LOOP),
         has_data_order=hash_source(getattr(script.get('EnlargedSampler'), '__iter__', None)) == _STOCK_SAMPLER,
         has_wandb_setup=hash_source(script.get('init_wandb_logger')) == _STOCK_WANDB,
@@ -185,7 +187,7 @@ def _build_plain_model(build: Callable[..., Any], opt: dict[str, Any]) -> Any:
     warn_of_wrong_arguments(opt)
     if opt['is_train']:
         warn_of_drowned_losses(opt)
-        if not (uses_plugin(opt) or capabilities_of(opt).loop_options):
+        if not capabilities_of(opt).uses_plugin:
             get_logger().info('dlvr_plugin: this option file does not use the plugin, so the safeguards are off.')
     sections = find_loss_sections(opt) if opt['is_train'] else []
     with explaining_loss_options(opt):

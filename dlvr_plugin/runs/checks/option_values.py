@@ -2,9 +2,11 @@
 
 import os
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from itertools import pairwise
 from typing import Any
 
+from dlvr_plugin.core.mistakes import is_allowed, with_opt_out
 from dlvr_plugin.core.system import unused_gpu_problem
 from dlvr_plugin.core.typed_values import show_number
 from dlvr_plugin.options.locations import distinct_names
@@ -30,7 +32,11 @@ def find_problems(
     if not problems:
         problems = [Problem(key, message) for key, message in _find_wrong_numbers(checked, num_gpu)]
         problems += [*find_loop_arguments(checked), *find_wrong_weights(checked)]
-    return checked, problems
+    return checked, [_with_opt_out(each) for each in problems if not (each.check and is_allowed(opt, each.check))]
+
+
+def _with_opt_out(problem: Problem) -> Problem:
+    return replace(problem, message=with_opt_out(problem.message, problem.check)) if problem.check else problem
 
 
 def _find_wrong_numbers(opt: Mapping[str, Any], num_gpu: int | None) -> Iterator[tuple[KeyPath, str]]:

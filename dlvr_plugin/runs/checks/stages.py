@@ -5,7 +5,7 @@
    If a file uses the plugin, BasicSR's unmodified scripts also log the errors of ``option_values`` as warnings, through
    ``TolerantOptions`` in ``basicsr_integration.scripts.command_line``.
 2. Data, when a dataset is built. The ``dlvr`` commands call ``build_checked_dataset`` (``dataset_layout``,
-   ``sample_errors``), and BasicSR's scripts call ``build_explained_dataset`` (``script_checks``).
+   ``sample_errors``), and BasicSR's scripts call ``build_explained_dataset`` (``script_datasets``).
 3. Weights, when the model has been built. ``check_start`` reports a checkpoint that fits only in part
    (``loaded_tensors``). Just before that, BasicSR's scripts report options without effect (``script_checks``,
    ``loss_options``).
@@ -40,11 +40,11 @@ from dlvr_plugin.runs.checks.loss_use import LossUse
 from dlvr_plugin.runs.checks.option_values import check_options, find_warnings
 from dlvr_plugin.runs.checks.pairs import training_pairs, validation_pairs
 from dlvr_plugin.runs.checks.script_checks import (
-    build_explained_dataset,
     check_training_file,
     reject_misplaced_losses,
     warn_of_wrong_arguments,
 )
+from dlvr_plugin.runs.checks.script_datasets import build_explained_dataset
 from dlvr_plugin.runs.checks.starting_point import compare_pairs
 from dlvr_plugin.runs.checks.step_errors import (
     explaining_validation,
