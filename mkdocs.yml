@@ -1,5 +1,5 @@
 site_name: dlvr_plugin
-site_description: Train video super-resolution and deblurring models with a learned perceptual loss
+site_description: Train video super-resolution and deblurring models with losses in a learned discriminative space
 site_dir: build/site
 strict: true
 hooks: [scripts/mkdocs_hooks.py]
@@ -20,7 +20,6 @@ nav:
   - Getting started:
       - tutorial.md
       - glossary.md
-      - pretrained.md
       - platforms.md
       - troubleshooting.md
   - Guides:
@@ -34,31 +33,24 @@ nav:
       - own_code.md
       - extend.md
       - other_trainers.md
-  - The methods:
+  - The method:
       - how_it_works.md
       - results.md
       - results_appendix.md
       - performance.md
+      - learned_loss.md
   - Extras:
-      - restore.md
       - models.md
-      - bundled_model.md
+      - restore.md
       - export.md
       - sweeps.md
       - survey.md
   - Reference:
-      - training_reference.md
       - resume.md
       - clusters.md
-      - test_reference.md
-      - mix_reference.md
-      - learned_loss.md
-      - start_check.md
       - basicsr.md
+      - files.md
       - cli.md
       - options.md
       - api.md
-      - restore_reference.md
-      - public.md
-      - files.md
       - changelog.md

@@ -209,9 +209,10 @@ def format_api() -> str:
     parts = [
         '# API reference',
         NOTICE.format('docstrings'),
-        'These names are [stable across versions](public.md). G is the generator, and T is the loss network, which '
-        'consists of the feature extractor F and the classifier C. In shapes, B is the batch size, T the number of '
-        'frames, and C the number of channels. The input size of G is (h, w), and its output size is (H, W).',
+        'These names are [stable across versions](changelog.md#compatibility). G is the generator, and T is the '
+        'loss network, which consists of the feature extractor F and the classifier C. In shapes, B is the batch '
+        'size, T the number of frames, and C the number of channels. The input size of G is (h, w), and its output '
+        'size is (H, W).',
         'An argument that is out of range, and an image, clip or state of the wrong shape, raise `InvalidValueError`. '
         'A constructor argument of the wrong type raises `InvalidTypeError`. Metrics and `LPIPSLoss` raise '
         '`DataError` if their weights cannot be downloaded, and `CheckpointError` if they are missing, corrupt or for '

@@ -1,6 +1,6 @@
-"""Generate clip.webp, an animation of the official BasicVSR before and after fine-tuning with each method.
+"""Generate clip.webp, an animation of the official BasicVSR before and after the README's two fine-tuning runs.
 
-The clip is 020 of REDS4 (Nah et al., CC BY 4.0). Run scripts/benchmarks/quality/whole_clips_replication.py first.
+The clip is 020 of REDS4 (Nah et al., CC BY 4.0). First run scripts/benchmarks/quality/mixing.py basicvsr defaults.
 """
 
 import argparse
@@ -18,8 +18,8 @@ ROOT = Path(__file__).resolve().parents[2]
 CLIPS, RESTORED = Path('datasets/benchmark/whole_clips/REDS'), Path('results/benchmark/whole_clips/frames/REDS')
 MODELS = {
     'BasicVSR before fine-tuning': 'basicvsr-reds',
-    "With the paper's method": 'basicvsr-replication',
-    'With our learned loss': 'basicvsr-learned',
+    'After the full run': 'basicvsr-replication',
+    'After the short run': 'experiments/mixing_basicvsr_defaults_0/ema.safetensors',
 }
 FRAMES, REGION = (88, 95), np.s_[64:194, 866:1078]
 

@@ -1,4 +1,4 @@
-"""Generate footage.jpg, the comparison of bicubic upscaling and the default model in docs/bundled_model.md.
+"""Generate footage.jpg, the comparison of bicubic upscaling and the default model in docs/models.md#the-footage-models.
 
 The figure in the docs shows a 640x480 webcam clip from github.com/intel-iot-devkit/sample-videos (CC BY 4.0).
 """

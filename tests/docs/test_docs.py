@@ -104,7 +104,7 @@ def test_pages_list_all_metrics_and_protocol_defaults():
 
 
 def test_public_names_exist():
-    text = (REPOSITORY / 'docs/public.md').read_text(encoding='utf-8')
+    text = (REPOSITORY / 'docs/changelog.md').read_text(encoding='utf-8')
     registered = {name.removesuffix('_basicsr') for each in REGISTRIES for name, _ in each}
     (classes,) = re.findall(r'^\| Registered classes \| (.*) \|$', text, re.MULTILINE)
     assert {name for name in spans_of(classes) if '*' not in name} <= registered
@@ -209,7 +209,7 @@ def test_options_are_accepted(block, tmp_path, monkeypatch):
 @pytest.mark.parametrize('page', ['README.md', 'docs/mix.md'])
 def test_snippet_turns_a_pixel_file_into_one_with_the_measured_settings(page):
     blocks = blocks_of(REPOSITORY / page, (REPOSITORY / page).read_text('utf-8'))
-    (snippet,) = [yaml.safe_load(each.code) for each in blocks if 'type: HuberLoss' in each.code]
+    snippet = next(yaml.safe_load(each.code) for each in blocks if 'type: HuberLoss' in each.code)
     opt = read_options(REPOSITORY / 'options/train/EDVR/pretrain_EDVR_M_x4_SR_REDS.yml')
     opt['train'].update(snippet['train'])
     assert find_problems(opt, is_train=True)[1] == []

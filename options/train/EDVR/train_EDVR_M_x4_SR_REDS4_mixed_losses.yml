@@ -4,7 +4,7 @@
 # To train with DLVR_PATCHES=0, pass --codec png to prepare_reds.sh. On a CPU, also pass --force_yml 'val=~'.
 # Differences from the paper: T is the bundled network and stays frozen, its input is shifted and flipped at random, and
 # the run is short, at a higher learning rate. These settings were measured on a smaller EDVR with other data and a
-# batch size of 2 (docs/results.md#mixing).
+# batch size of 2 (docs/results.md#what-does-mixing-give).
 # Download the weights first: dlvr models --download edvr-m-reds
 # This file has run only for a few iterations, with random weights and a small stand-in for the data.
 name: train_EDVR_M_x4_SR_REDS4_mixed_losses

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from statistics import fmean
 
-from replication_tables import absolute_table, full_run_table, study_table
+from replication_tables import PAPER, absolute_table, full_run_table, study_table
 from runs import format_mean, markdown
 from tables import COLUMNS, RATERS, Row, grouped, rating_table, read_csv, score_table
 from tasks import BLENDED, PREVIOUS, START, VALIDATION
@@ -32,13 +32,9 @@ _LOSSES = {
     PREVIOUS: 'Learned loss with the backbone recipe',
     'Ours': 'Learned loss',
 }
-_HEADLINE = {
-    'basicvsr-reds': 'Official BasicVSR before fine-tuning',
-    'basicvsr-replication': "BasicVSR with the paper's method",
-    'basicvsr-learned': 'BasicVSR with the learned loss',
-    'basicvsr-lpips': 'BasicVSR with an LPIPS loss and our penalties',
-    'edvr-s-pixel': 'Small EDVR before fine-tuning',
-    'edvr-s-replication': "Small EDVR with the paper's method",
+_HEADLINE = {  # the label and the training time of each run
+    'basicvsr-replication': ("Our full run: BasicVSR, with the paper's method", '2.7 hours'),
+    'defaults': ('Our short run: BasicVSR, with the bundled T', '2.7 minutes'),
 }
 _MIXING = {
     START: START,
@@ -71,7 +67,7 @@ def doc_table(files: str, view: str | None) -> str:
     views = {
         'study': lambda: study_table(Path(files).stem, rows),
         'absolute': lambda: absolute_table(rows),
-        'headline': lambda: mean_table(rows, 'Vid4', _HEADLINE, _MAIN_SCORES),
+        'headline': lambda: headline_table(rows),
         'full_runs': lambda: full_run_table(list(tables.values())),
         'checkpoints': lambda: mean_table(rows, VALIDATION, _checkpoint_labels(rows), _CHECKPOINT_SCORES),
         'deblurring': lambda: mean_table(
@@ -122,6 +118,17 @@ def _against_baseline(answer: Row) -> Row:
 
 def _mean(clips: Sequence[Row], key: str) -> float:
     return fmean(float(clip[key]) for clip in clips)
+
+
+def headline_table(rows: Sequence[Row]) -> str:
+    """Format the changes of LPIPS and PSNR on Vid4, in the paper and in our two runs from the same starting model."""
+    clips = grouped(rows, 'set', 'method')
+    means = {name: [_mean(clips['Vid4', name], key) for key in ('lpips', 'psnr')] for name in (START, *_HEADLINE)}
+    paper = [[PAPER[name].lpips, PAPER[name].psnr] for name in ('Pretrained', 'Full method')]
+    runs = [('The paper: EDVR', 'Not reported', *paper)]
+    runs += [(*labels, means[START], means[name]) for name, labels in _HEADLINE.items()]
+    lines = [[*labels, f'{new[0] / old[0] - 1:+.0%}', f'{new[1] - old[1]:+.2f} dB'] for *labels, old, new in runs]
+    return markdown(['Run', 'Training time', 'Change in LPIPS', 'Change in PSNR'], lines)
 
 
 def mixing_table(tables: Mapping[str, Sequence[Row]]) -> str:

@@ -41,7 +41,7 @@ def format_mean(values: Sequence[float], digits: int) -> str:
 
 def markdown(headings: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
     """Format a Markdown table whose cells stay plain text."""
-    escaped = ([re.sub(r"([^\w ,.'+±-])", r'\\\1', cell) for cell in row] for row in rows)
+    escaped = ([re.sub(r"([^\w ,.:%'+±-])", r'\\\1', cell) for cell in row] for row in rows)
     heading, *lines = (f'| {" | ".join(line)} |\n' for line in (headings, *escaped))
     return ''.join((heading, '|---' * len(headings), '|\n', *lines))
 

@@ -4,7 +4,7 @@ The command downloads the data, and writes the weights and validation scores of 
 A stage first trains the previous stage, unless its result is there. Run the command again to resume.
 
 A virtual camera films 85 percent of the samples, with pans of up to 40 pixels per frame, zoom, rotation, occluding
-layers, motion blur and cuts. The rest come from the real clips in docs/pretrained.md. Early stages train a slim form of
+layers, motion blur and cuts. The rest come from the real clips in docs/models.md. Early stages train a slim form of
 EDVR, which equals the full network with some weights at zero.
 
 In the super-resolution pilots, the widths 24, 32 and 40 and all other settings were within 0.11 dB, except that
