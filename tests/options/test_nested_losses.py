@@ -6,7 +6,7 @@ from basicsr.utils.registry import LOSS_REGISTRY
 from jsonschema import Draft202012Validator
 
 from dlvr_plugin.options.yaml_reader import OptionsError, read_text
-from dlvr_plugin.runs.checks.loss_options import find_drowned_losses, find_loop_arguments
+from dlvr_plugin.runs.checks.loss_options import find_loop_arguments
 from dlvr_plugin.runs.checks.option_values import check_options, find_warnings
 from dlvr_plugin.tools.scaffold.schema_export import options_json_schema
 from tests.options.checking import lines
@@ -76,15 +76,10 @@ def test_error_has_the_line_of_the_nested_option():
         (combined(L1, {**LEARNED, 'grid_period': 3}), 'losses[1].grid_period'),
     ],
 )
-def test_warnings_use_the_effective_weights(loss, key):
-    found = [each for each in find_warnings(read({'train.pixel_opt': loss}), is_train=True) if 'pixel_opt' in each]
+def test_checks_use_the_effective_weights(loss, key):
+    document = read({'train.pixel_opt': loss})
+    found = [each for each in lines(document.value) + find_warnings(document, is_train=True) if 'pixel_opt' in each]
     assert [f'train.pixel_opt.{key}: ' in each for each in found] == [True] * bool(key)
-
-
-@pytest.mark.parametrize(('loss', 'count'), [(LEARNED, 1), ({'type': 'HuberLoss'}, 0)])
-def test_long_warmup_is_reported_for_a_nested_perceptual_loss(loss, count):
-    train = {'tsa_iter': 50_000, 'total_iter': 3000, 'pixel_opt': combined(L1, loss)}
-    assert len(list(find_drowned_losses({'model_type': 'EDVRModel', 'train': train}))) == count
 
 
 def test_custom_class_of_the_same_name_may_reduce_by_itself(monkeypatch):

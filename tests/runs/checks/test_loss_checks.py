@@ -1,4 +1,4 @@
-"""Losses that another loss drowns cause a warning, and arguments for custom loops are rejected for stock models."""
+"""Losses that another loss outweighs are reported, and arguments for custom loops are rejected for stock models."""
 
 import pytest
 from basicsr.losses.basic_loss import L1Loss
@@ -6,8 +6,8 @@ from basicsr.models.sr_model import SRModel
 from basicsr.utils.registry import LOSS_REGISTRY, MODEL_REGISTRY
 
 from dlvr_plugin import LearnedPerceptualLoss
-from dlvr_plugin.runs.checks.loss_options import warn_of_drowned_losses
-from dlvr_plugin.runs.checks.option_values import find_warnings
+from dlvr_plugin.options.yaml_reader import dotted
+from dlvr_plugin.runs.checks.loss_options import find_drowned_losses, find_wrong_weights
 from tests.options.checking import lines
 from tests.options.examples import CLIPS, GAN, VGG, read
 
@@ -27,17 +27,10 @@ PLUGIN_LOSSES = (
 )
 
 
-def warnings_of(changes):
-    return [each for each in find_warnings(read(changes), is_train=True) if 'almost no effect' in each]
-
-
-@pytest.mark.parametrize(
-    ('tsa_iter', 'loss', 'count'), [(50_000, LEARNED, 1), (100, LEARNED, 0), (None, LEARNED, 0), (50_000, None, 0)]
-)
-def test_warmup_that_outlasts_fine_tuning_causes_a_warning(tsa_iter, loss, count, host_log):
-    train = {'tsa_iter': tsa_iter, 'total_iter': 3000, 'pixel_opt': {'type': 'HuberLoss'}, 'perceptual_opt': loss}
-    warn_of_drowned_losses({'model_type': 'EDVRModel', 'train': train})
-    assert sum('train.tsa_iter is 50000' in line for line in host_log) == len(host_log) == count
+def reports_of(changes):
+    """Return the errors and the warnings about an outweighed loss."""
+    found = (*find_wrong_weights(read(changes).value), *find_drowned_losses(read(changes).value))
+    return [f'{dotted(each.key)} {each.message}' for each in found if each.check == 'outweighed_loss']
 
 
 @pytest.mark.parametrize(
@@ -59,9 +52,9 @@ def test_warmup_that_outlasts_fine_tuning_causes_a_warning(tsa_iter, loss, count
         ({f'{PIXEL}.loss_weight': 1e5, PERCEPTUAL: LEARNED}, [f'{PIXEL}.loss_weight', PERCEPTUAL]),
     ],
 )
-def test_drowned_loss_causes_one_warning(changes, parts):
-    (warning,) = warnings_of(changes)
-    assert all(part in warning for part in parts), warning
+def test_drowned_loss_is_reported_once(changes, parts):
+    (report,) = reports_of(changes)
+    assert all(part in report for part in parts), report
 
 
 @pytest.mark.parametrize(
@@ -75,9 +68,9 @@ def test_drowned_loss_causes_one_warning(changes, parts):
         (SUM, FROZEN, 1),
     ],
 )
-def test_warning_advises_the_weight_ratio_of_the_mixing_guide(pixel, perceptual, weight):
-    (warning,) = warnings_of({PIXEL: pixel, PERCEPTUAL: perceptual})
-    assert warning.endswith(f'a loss_weight of about {weight}.')
+def test_report_advises_the_weight_ratio_of_the_mixing_guide(pixel, perceptual, weight):
+    (report,) = reports_of({PIXEL: pixel, PERCEPTUAL: perceptual})
+    assert report.endswith(f'a loss_weight of about {weight}.')
 
 
 @pytest.mark.parametrize(
@@ -94,12 +87,11 @@ def test_warning_advises_the_weight_ratio_of_the_mixing_guide(pixel, perceptual,
         {PIXEL: SUM, PERCEPTUAL: {'type': 'DiscriminativeSpaceLoss', 'content_weight': COUNT}},
         {**SPACE, PIXEL: SUM, 'train.discriminative_opt': {'content_weight': COUNT}},
         {**ADVERSARIAL, PIXEL: {**SUM, 'loss_weight': 1 / COUNT}},
-        {'train.ldl_opt': SUM, PERCEPTUAL: LEARNED},  # SRModel ignores it
         {PIXEL: {**SUM, 'reduction': []}, PERCEPTUAL: {**LEARNED, 'loss_weight': 'x'}, 'datasets': 3},
     ],
 )
-def test_balanced_losses_cause_no_warning(changes):
-    assert warnings_of(changes) == []
+def test_balanced_losses_are_not_reported(changes):
+    assert reports_of(changes) == []
 
 
 def test_custom_subclasses_and_their_defaults_count(monkeypatch):
@@ -109,7 +101,7 @@ def test_custom_subclasses_and_their_defaults_count(monkeypatch):
 
     monkeypatch.setitem(LOSS_REGISTRY._obj_map, 'Summed', Summed)
     monkeypatch.setitem(LOSS_REGISTRY._obj_map, 'Mine', type('Mine', (LearnedPerceptualLoss,), {}))
-    assert len(warnings_of({PIXEL: {'type': 'Summed'}, PERCEPTUAL: {'type': 'Mine'}})) == 1
+    assert len(reports_of({PIXEL: {'type': 'Summed'}, PERCEPTUAL: {'type': 'Mine'}})) == 1
 
 
 @pytest.mark.parametrize(

@@ -152,7 +152,7 @@ def test_default_depth_of_basicvsr_is_kept(monkeypatch):
 
 @pytest.mark.parametrize('loss', ['LearnedPerceptualLoss', 'AntialiasingLoss'])
 @pytest.mark.parametrize(
-    ('scale', 'given', 'warns'), [(2, {}, False), (3, {}, True), (8, {}, True), (3, {'grid_period': 3}, False)]
+    ('scale', 'given', 'warns'), [(3, {}, False), (3, {'grid_period': 4}, True), (3, {'grid_period': 3}, False)]
 )
 def test_grid_period_must_fit_the_scale(loss, scale, given, warns):
     problems = find_drowned_losses({'scale': scale, 'train': {'perceptual_opt': {'type': loss, **given}}})

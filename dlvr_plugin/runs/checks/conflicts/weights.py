@@ -1,0 +1,137 @@
+"""Finds the weights and periods with which one of the plugin's losses has little effect."""
+
+from collections.abc import Iterator, Mapping
+from typing import Any, NamedTuple
+
+from dlvr_plugin.options.yaml_reader import Problem, dotted, value_at
+from dlvr_plugin.runs.checks.conflicts.setup import Loss, Setup, number
+
+# The factor by which a pixel loss may outweigh one of the plugin's losses. The factor of a mean is visible in the file.
+_LARGEST_RATIO = {'sum': 100, 'mean': 10_000}
+# Gradients as multiples of the gradient of L1, at 30 dB: 8.7 / RMSE and 2 * RMSE.
+_PSNR_GRADIENT, _MSE_GRADIENT = 275, 0.06
+_GAN_WEIGHT = 0.008  # beside a learned loss of weight 1. Real-ESRGAN has 0.1 beside a VGG loss
+_FROZEN_CONTENT_LOSSES = ('DiscriminativeSpaceLoss', 'ContentMatchingLoss')
+_HUBER_DISTANCES = (*_FROZEN_CONTENT_LOSSES, 'RelationMatchingLoss', 'HuberLoss', 'DiscriminativeSpaceModel')
+_UNKNOWN_CROP = 64  # pixels; a small guess if the dataset has no gt_size
+# The section in which each model with a loss network has its own loss, and the keys of its weight with their defaults.
+_LOSSES_OF_MODELS = {
+    'DiscriminativeSpaceModel': ('discriminative_opt', 'content_weight', 1.0),
+    'AdversarialModel': ('adversarial_opt', 'weight', 5e-3),
+}
+
+
+class _Term(NamedTuple):
+    """A loss of the plugin that is a mean."""
+
+    name: str
+    kind: str
+    weight: float  # as a multiple of the default
+
+
+def find_wrong_balance(setup: Setup) -> Iterator[Problem]:
+    """Yield a problem for each weight, reduction or period that makes one of the plugin's losses ineffective."""
+    terms = list(_terms_of(setup))
+    for loss in setup.losses.values():
+        yield from _find_outweighed(setup, loss, terms)
+        yield from _find_wrong_period(setup, loss)
+        entries, weights = loss.arguments.get('losses'), loss.arguments.get('weights')
+        has_lists = loss.kind == 'CombinedLoss' and isinstance(entries, list) and isinstance(weights, list)
+        if has_lists and len(loss.arguments['weights']) != (count := len(loss.arguments['losses'])):
+            yield Problem((*loss.key, 'weights'), f'must have as many entries as losses ({count}), got {weights}.')
+    yield from _find_gan_weight_of_vgg(setup, terms)
+
+
+def _find_outweighed(setup: Setup, loss: Loss, terms: list[_Term]) -> Iterator[Problem]:
+    kind, reduction = loss.section['type'], str(loss.arguments.get('reduction'))
+    is_psnr = 'psnr' in kind.lower()  # some forks do not register their losses
+    if not is_psnr and reduction not in _LARGEST_RATIO:
+        return
+    is_visible = not is_psnr and reduction == 'mean'
+    count = _values_per_batch(setup) if reduction == 'sum' else 1
+    strength = setup.weight_of(loss) * count * (_PSNR_GRADIENT if is_psnr else 1)
+    limit = _LARGEST_RATIO['mean' if is_visible else 'sum']
+    if not (weak := [each for each in terms if 0 < each.weight * limit < strength]):
+        return
+    # Other options may hold a loss on a few values, such as a latent code. A sum that is scaled down counts as a mean.
+    is_on_frames = setup.slot_of(loss.key) in (('pixel_opt',), ('perceptual_opt',))
+    is_certain = is_on_frames and not is_visible
+    is_certain &= any(strength * _gradient(loss, each) > limit * max(each.weight, 1) for each in weak)
+    effect = f'{" and ".join(each.name for each in weak)} {"would" if is_certain else "may"} have almost no effect'
+    weight, factor = number(loss.arguments.get('loss_weight')), setup.outer_weight(loss.key)
+    shown = f'{weight:g}' if factor == 1 else f'{weight:g}, which CombinedLoss multiplies by {factor:g}'
+    if is_psnr:
+        name = 'type'
+        message = (
+            f'is {kind}, whose gradient is about {_PSNR_GRADIENT} times as large as an L1 gradient, so {effect}. Use '
+            'type: L1Loss with a loss_weight of 1.'
+        )
+    elif reduction == 'sum':
+        name = 'reduction'
+        frozen = sum(each.weight for each in terms if each.kind in _FROZEN_CONTENT_LOSSES and kind == 'HuberLoss')
+        message = (
+            f'is sum, so this loss adds up about {count:,} values with loss_weight {shown}. The losses of the plugin '
+            f'are means, so {effect}. Set reduction: mean and a loss_weight of about {frozen / factor or 1:g}.'
+        )
+    else:
+        name, message = 'loss_weight', f'is {shown}, so {effect}. Give the losses weights of a similar size.'
+    yield Problem((*loss.key, name), message, is_harmless=not is_certain, check='outweighed_loss')
+
+
+def _gradient(loss: Loss, term: _Term) -> float:
+    """Return the size of a pixel loss's gradient, relative to the pixel loss that balances a term of weight 1."""
+    if loss.kind == 'HuberLoss' and term.kind not in _HUBER_DISTANCES:
+        return number(loss.arguments.get('delta'))
+    return _MSE_GRADIENT if loss.section['type'] == 'MSELoss' and term.kind not in _HUBER_DISTANCES else 1
+
+
+def _terms_of(setup: Setup) -> Iterator[_Term]:
+    for key, loss in setup.losses.items():
+        if loss.kind not in ('', 'CombinedLoss') and loss.arguments.get('reduction') != 'sum':
+            weight = setup.weight_of(loss) * _matching_weight(loss.arguments, 'content_weight', 1.0)
+            yield _Term(f'{dotted(key)} ({loss.cls.__name__})', loss.kind, weight)
+    for model, (name, option, default) in _LOSSES_OF_MODELS.items():
+        if setup.is_a(model):
+            section = found if isinstance(found := setup.train(name), Mapping) else {}
+            yield _Term(f'train.{name}', model, _matching_weight(section, option, default))
+
+
+def _matching_weight(section: Mapping[str, Any], key: str, default: float) -> float:
+    """Return a weight as a multiple of its default. Without a content loss, the relation weight counts."""
+    weight = number(section.get(key), default) / default
+    return weight or (number(section.get('relation_weight')) if key == 'content_weight' else 0)
+
+
+def _values_per_batch(setup: Setup) -> int:
+    """Estimate the number of values in the generator's RGB output on one GPU."""
+    opt = setup.opt
+    size, batch, frames = (
+        value_at(opt, ('datasets', 'train', name)) for name in ('gt_size', 'batch_size_per_gpu', 'num_frame')
+    )
+    has_clips = opt.get('generator_type') == 'recurrent' or setup.is_a('VideoRecurrentModel')
+    num_frames = max(number(frames), 1) if has_clips else 1
+    return int(number(batch) * num_frames * 3 * number(size or opt.get('gt_size'), _UNKNOWN_CROP) ** 2)
+
+
+def _find_wrong_period(setup: Setup, loss: Loss) -> Iterator[Problem]:
+    scale = max(number(setup.opt.get('scale')), 1)
+    period = number(loss.arguments.get('grid_period'), scale)
+    is_used = any(number(loss.arguments.get(name), 0) for name in ('grid_weight', 'alias_weight'))
+    if loss.kind and is_used and period % scale and not loss.leaves_default('grid_period'):
+        message = (
+            f'is {period:g}, which is not a multiple of the scale. To penalize the patterns that upsampling causes, '
+            f'set grid_period: {scale:g}.'
+        )
+        yield Problem((*loss.key, 'grid_period'), message, is_harmless=True)
+
+
+def _find_gan_weight_of_vgg(setup: Setup, terms: list[_Term]) -> Iterator[Problem]:
+    learned = sum(each.weight for each in terms if each.kind == 'LearnedPerceptualLoss')
+    weight = number(setup.train('gan_opt', 'loss_weight'), 0)
+    has_vgg = any(each.section['type'] in ('PerceptualLoss', 'LPIPSLoss') for each in setup.losses.values())
+    if 0 < 6 * _GAN_WEIGHT * learned < weight and not has_vgg:
+        message = (
+            f'is {weight:g}, and LearnedPerceptualLoss has a weaker gradient than a VGG loss. If this weight was tuned '
+            f'for a VGG loss, set it to about {_GAN_WEIGHT * learned:g}.'
+        )
+        yield Problem(('train', 'gan_opt', 'loss_weight'), message, is_harmless=True)
