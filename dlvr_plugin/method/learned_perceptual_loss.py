@@ -1,7 +1,7 @@
 """A wrapper of ``PlainLoss`` that checks its input and trains the loss network during the forward pass."""
 
 import math
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from numbers import Real
 from pathlib import Path
@@ -63,14 +63,15 @@ class LearnedPerceptualLoss(RecipeState):
             three layers, and all four layers of the other recipes.
         lr: Learning rate of T.
         grid_weight: Weight of the penalty on grid artifacts, or 0 to disable it.
-        grid_period: Period of the grid and alias terms in pixels. Periods that divide it are also penalized, so
-            the default covers the scale factors 1, 2 and 4. For other factors, set it to the factor.
+        grid_period: Period of the grid and alias terms in pixels, which defaults to the option file's ``scale``
+            unless that divides 4. Periods that divide it are also penalized. In Python, set it to the scale factor
+            unless that is 1, 2 or 4.
         alias_weight: Weight of the antialiased recipe's penalty on detail that follows the input's pixel grid. Higher
             values give less mosaic and a softer result.
         excess_weight: Weight of the penalty on fine detail that the target lacks. With ``recipe='backbone'``, set it to
             20 for blurred or compressed input.
         relation_weight: Weight of the relation loss relative to the content loss. It applies only to clips. Recipes
-            with a ResNet skip it for weights up to 1, at which it has no effect, and warn if such a weight is set.
+            with a ResNet skip it for weights up to 1, at which it has no effect, and report such a weight.
         radius: Number of neighboring frames on each side that the relation loss uses.
         random_shift: Number of rows and columns to crop from the input at a random offset. The value is reduced
             automatically for small frames.
@@ -129,7 +130,9 @@ class LearnedPerceptualLoss(RecipeState):
         named = recipe.name if isinstance(recipe, Recipe) else recipe
         self._arguments = RecipeArguments(named, backbone, max(layers or [0]), start, num_channels)
         self.recipe = choose_recipe(self._arguments)
-        self._check_recipe(backbone, start, fidelity_weight, excess_weight, num_channels)
+        weights = {'fidelity': fidelity_weight, 'excess': excess_weight}
+        weights |= {'alias': alias_weight} if alias_weight else {}  # 0 is true of a recipe without the term
+        self._check_recipe(backbone, start, weights, num_channels)
         if len(value_range) != 2 or not -math.inf < value_range[0] < value_range[1] < math.inf:
             raise InvalidValueError(
                 f'value_range must be two finite numbers (black, white) with black < white, got {value_range!r}.'
@@ -157,9 +160,7 @@ class LearnedPerceptualLoss(RecipeState):
             num_layers=self.net_t.num_layers,
         )
 
-    def _check_recipe(
-        self, backbone: str, start: str, fidelity_weight: float, excess_weight: float, num_channels: int
-    ) -> None:
+    def _check_recipe(self, backbone: str, start: str, weights: Mapping[str, float], num_channels: int) -> None:
         """Reject the arguments that the selected recipe would ignore or does not support."""
         if backbone != 'bundled' and not self._recipe.has_backbone:
             raise InvalidValueError(
@@ -175,8 +176,8 @@ class LearnedPerceptualLoss(RecipeState):
                 f"start='bundled' requires recipe='pointwise', got {self.recipe!r}. Remove one of them."
             )
         terms, named = self._recipe.terms, [each.weight for each in self._recipe.terms.values()]
-        for term, weight, default in (('fidelity', fidelity_weight, 1), ('excess', excess_weight, 0)):
-            if weight != default and term not in terms and f'{term}_weight' not in named:
+        for term, weight in weights.items():
+            if weight != builtin.SETTINGS[f'{term}_weight'] and term not in terms and f'{term}_weight' not in named:
                 raise InvalidValueError(
                     f'{term}_weight={weight} has no effect in the {self.recipe} recipe. Remove it, or choose another '
                     'recipe.'

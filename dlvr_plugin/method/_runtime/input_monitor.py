@@ -52,12 +52,6 @@ class InputMonitor:
             self._reported.add(kind)
             warn_caller(f'LearnedPerceptualLoss {message}')
 
-    def log(self, kind: str, message: str) -> None:
-        """Like ``warn``, but use the log, so that a program that turns warnings into errors continues."""
-        if kind not in self._reported:
-            self._reported.add(kind)
-            logging.getLogger('basicsr').warning(f'LearnedPerceptualLoss {message}')
-
     def report_no_relation(self, output: Tensor, target: Tensor, num_frames: int, radius: int, is_set: bool) -> None:
         """Report that the samples are too short for the relation loss. This is normal for single-image models."""
         needed, logger = 2 * radius + 1, logging.getLogger('basicsr')
