@@ -21,8 +21,7 @@ BasicVSR: Any = from_basicsr('archs.basicvsr_arch', 'BasicVSR')
 class BasicVSRHead(BasicVSR):
     """BasicVSR in which only the layers after the propagation are trained. Its weights also load as ``BasicVSR``.
 
-    ``train.freeze_g`` does the same for any network. Without that option, do not set ``train.fix_flow``, because
-    BasicSR unfreezes all layers at that iteration.
+    ``train.freeze_g`` does the same for any network.
 
     Args:
         num_feat: Number of feature channels.

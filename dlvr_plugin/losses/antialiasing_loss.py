@@ -22,13 +22,14 @@ class AntialiasingLoss(nn.Module):
     The loss has no network and no state. ``LearnedPerceptualLoss`` already contains the same terms.
 
     Args:
-        loss_weight: Weight of the loss. Use 1 with an L1 loss of weight 1. With ``HuberLoss``, use its ``loss_weight``
-            times its ``delta``.
+        loss_weight: Weight of the loss. Use 1 with an L1 loss of weight 1. In an option file whose pixel loss is
+            ``HuberLoss``, the default is that loss's ``loss_weight`` times its ``delta``.
         l1_weight: Weight of an added L1 loss. Set it to 1 if this loss replaces ``L1Loss`` in ``pixel_opt``.
         fidelity_weight: Weight of the error in coarse structures, which preserves their contrast.
         grid_weight: Weight of the penalty on patterns that repeat every ``grid_period`` pixels.
         alias_weight: Weight of the penalty on detail that follows the input's pixel grid.
-        grid_period: Period of the grid in output pixels. Use a multiple of the generator's scale.
+        grid_period: Period of the grid in output pixels, which defaults to the option file's ``scale`` unless that
+            divides 4. Use a multiple of the generator's scale.
 
     Raises:
         InvalidValueError: If an argument is out of range.

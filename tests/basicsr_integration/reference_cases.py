@@ -77,7 +77,7 @@ def options_of(root, model, network, train_kind, test_kind):
         'fix_flow': 9,
         'lr_flow': 1e-4,
         'pixel_opt': {'type': 'L1Loss'},
-        'ema_decay': 0 if network is FACE else 0.5,
+        'ema_decay': 0 if network is FACE else 0.2,  # a slower average would warm up in a run with the plugin
     }
     if 'GAN' in model:
         opt['network_d'] = {'type': 'UNetDiscriminatorSN', 'num_in_ch': 3, 'num_feat': 2}

@@ -119,7 +119,7 @@ def options_of(case, shared, validation=None):
     chosen = {
         'perceptual_opt': _LOSSES.get(case.method),
         'amp': case.precision != 'fp32' and case.precision,
-        'ema_decay': case.ema and 0.5,
+        'ema_decay': case.ema and 0.9,  # the same kind of average for every total_iter of these runs
         'freeze_g': case.freezing and [layer],
         'grad_clip_g': case.clipping and 1e-3,
         'grad_clip_t': case.clipping and has_t and 1e-2,

@@ -20,9 +20,13 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.names import nearest, shorten
 from dlvr_plugin.core.program import RUN_RESOURCES
 from dlvr_plugin.options.capabilities import capabilities_of
+from dlvr_plugin.options.rejection import reject
+from dlvr_plugin.options.yaml_reader import value_at
+from dlvr_plugin.runs.checks.conflicts import enforce, find_start_conflicts
+from dlvr_plugin.runs.checks.conflicts.setup import Setup
+from dlvr_plugin.runs.checks.loaded_tensors import partial_loads
+from dlvr_plugin.runs.training.automatic_settings import ALL_BUT_RECONSTRUCTION, choose
 from dlvr_plugin.runs.training.protocols import WARM_UPS
-
-ALL_BUT_RECONSTRUCTION = 'all_but_reconstruction'
 
 
 @contextmanager
@@ -127,24 +131,31 @@ def _train_only_children(layer: nn.Module, mode: bool = True) -> nn.Module:
     return layer
 
 
-def apply_norm_option(net: nn.Module, opt: Mapping[str, Any]) -> None:
-    """Keep the generator's running statistics, or warn if a new run replaces pretrained ones without being asked to."""
-    check_value('train.freeze_norm_g', option := opt['train'].get('freeze_norm_g'), bool | None)
-    norms = [
-        name
+def _norm_layers(net: nn.Module) -> dict[str, nn.Module]:
+    """Return the layers that update running statistics."""
+    return {
+        name: each
         for name, each in net.named_modules()
         if getattr(each, 'track_running_stats', hasattr(each, 'running_mean')) and 'train' not in vars(each)
-    ]
-    paths = opt.get('path') or {}
-    is_pretrained = paths.get('pretrain_network_g') or (opt.get('network_g') or {}).get('type') == 'SpandrelNet'
-    if norms and option:
-        keep_buffers(net, norms)
-        get_logger().info(f'train.freeze_norm_g: keeping the statistics of {len(norms)} normalization layers.')
-    elif norms and option is None and is_pretrained and not paths.get('resume_state'):
-        get_logger().warning(
-            f'This run replaces the pretrained statistics of {len(norms)} normalization layers in the generator. With '
-            'small batches, that can cost several dB. Set train.freeze_norm_g: true to keep them, or false to confirm.'
-        )
+    }
+
+
+def _keep_statistics(model: Any, net: nn.Module, layers: Sequence[str]) -> None:
+    if layers:
+        keep_buffers(net, layers)
+        get_logger().info(f'train.freeze_norm_g: keeping the statistics of {len(layers)} normalization layers.')
+        vars(model).get('automatic_settings', {})['frozen_norms'] = list(layers)  # even if the option is removed
+
+
+def _keep_pretrained_statistics(model: Any, net: nn.Module) -> None:
+    """Apply the default of ``train.freeze_norm_g``. Small batches would replace the statistics with worse ones."""
+    opt, norms = model.opt, _norm_layers(net)
+    has_file = value_at(opt, ('path', 'pretrain_network_g')) or value_at(opt, ('network_g', 'type')) == 'SpandrelNet'
+    loaded = list(norms) if has_file else []
+    if loaded and value_at(opt, ('path', 'strict_load_g')) is False:  # a layer that the file lacks needs its statistics
+        means = {name: getattr(each, 'running_mean', None) for name, each in norms.items()}
+        loaded = [name for name, mean in means.items() if torch.is_tensor(mean) and mean.any()]
+    _keep_statistics(model, net, [name for name in choose(model, 'frozen_norms', loaded) or () if name in norms])
 
 
 def freeze_generator(model: Any) -> None:
@@ -159,15 +170,23 @@ def freeze_generator(model: Any) -> None:
     net, left = model.get_bare_model(model.net_g), capabilities_of(opt, type(model)).left_to_fork
     model._dlvr_frozen = _freeze(net, opt) if opt['train'].get('freeze_g') and 'train.freeze_g' not in left else None
     if 'train.freeze_norm_g' not in left:
-        apply_norm_option(net, opt)
+        check_value('train.freeze_norm_g', option := opt['train'].get('freeze_norm_g'), bool | None)
+        _keep_statistics(model, net, list(_norm_layers(net)) if option else [])
 
 
 def finish_freezing(model: Any) -> None:
-    """Freeze a completely built model, in case it does not call ``model_to_device``, and check its gradients."""
+    """Freeze a completely built model, in case it does not call ``model_to_device``, and check its gradients.
+
+    Raises:
+        InvalidValueError: If the layers cannot be frozen, or the options of a new run conflict.
+    """
     freeze_generator(model)
     if '_dlvr_frozen' not in vars(model):
         return
-    net, left = model.get_bare_model(model.net_g), capabilities_of(model.opt, type(model)).left_to_fork
+    net, capabilities = model.get_bare_model(model.net_g), capabilities_of(model.opt, type(model))
+    setup = Setup(model.opt, type(model))
+    is_loaded = bool(setup.train('tsa_iter')) and 'g' not in partial_loads(model)
+    enforce(setup, find_start_conflicts(setup, is_loaded=is_loaded), uses_plugin=capabilities_of(model.opt).uses_plugin)
     # The model may have replaced its generator or some layers after calling model_to_device.
     if model._dlvr_frozen and set(model._dlvr_frozen.frozen) - set(net.parameters()):
         try:
@@ -175,9 +194,14 @@ def finish_freezing(model: Any) -> None:
                 raise InvalidValueError('To freeze them, set find_unused_parameters: true.')
             model._dlvr_frozen = _freeze(net, model.opt)
         except InvalidValueError as error:
-            get_logger().warning(f'The model has replaced frozen layers, and the new ones are trained. {error}')
-    if model.opt['train'].get('freeze_norm_g') and 'train.freeze_norm_g' not in left:
-        apply_norm_option(net, model.opt)
+            problem = 'train.freeze_g has no effect on the layers that the model has replaced after building them.'
+            reject(model.opt, 'ignored_options', f'{problem} {error}')
+    if (option := model.opt['train'].get('freeze_norm_g')) is None:
+        _keep_pretrained_statistics(model, net)
+    elif not option:
+        vars(model).get('automatic_settings', {}).pop('frozen_norms', None)
+    elif 'train.freeze_norm_g' not in capabilities.left_to_fork:
+        _keep_statistics(model, net, list(_norm_layers(net)))
     if model._dlvr_frozen:
         model._dlvr_frozen.watch(model)
 

@@ -73,7 +73,7 @@ train:
 
   total_iter: 3000  # keep it equal to the period above
   warmup_iter: 20
-  fix_flow: ~  # a number would unfreeze all layers at that iteration
+  fix_flow: ~
   flow_lr_mul: 1
 
   pixel_opt:

@@ -89,8 +89,11 @@ def test_figure6_sweeps_save_at_least_five_checkpoints(plan_of, file):
 
 @pytest.mark.parametrize('path', FILES, ids=lambda path: path.stem)
 def test_no_run_has_an_ineffective_option(plan_of, path):
-    runs = (run for _, run in plan_of(path).sweep.runs() if run.trains and run.seed == 0)
+    runs = [run for _, run in plan_of(path).sweep.runs() if run.trains and run.seed == 0]
     assert [problem for run in runs for problem in find_drowned_losses(run.options)] == []
+    for train in (run.options['train'] for run in runs):
+        steps = train['total_iter'] - train.get('init_t_iters', 0)
+        assert steps <= 1 or train.get('ema_decay', 0) ** steps < 0.05  # no warm-up of the average
 
 
 def start(sweep):

@@ -1,0 +1,115 @@
+"""Chooses the settings that follow from the other options of a run. A run that has started keeps its choices.
+
+A model that uses the plugin has them in the dict ``automatic_settings``, which its training states record. Forks that
+have another name also use this module, so it does not import BasicSR.
+"""
+
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+from dlvr_plugin.core.basicsr_api import get_logger, hash_source
+from dlvr_plugin.core.errors import CheckpointError
+from dlvr_plugin.core.stock_functions import stock_hash
+from dlvr_plugin.core.wrappers import Function, wrap
+from dlvr_plugin.method._tensors.inputs import MIN_SIZE
+from dlvr_plugin.method.recipes.builtin import SETTINGS
+from dlvr_plugin.options.yaml_reader import dotted, value_at
+from dlvr_plugin.runs.checks.conflicts.setup import Loss, Setup, number
+from dlvr_plugin.weights.checkpoint import read_checkpoint
+
+ALL_BUT_RECONSTRUCTION = 'all_but_reconstruction'
+_LARGEST_EMA_REMAINDER = 0.05  # the fraction of the initial weights in the final EMA weights
+_OTHER_PIXEL_LOSSES = ('L1Loss', 'MSELoss', 'CharbonnierLoss', 'PSNRLoss')
+
+
+def apply_automatic_settings(model: Any, *, uses_plugin: bool) -> None:
+    """Complete ``model.opt`` before the model builds its networks and losses from it."""
+    setup = Setup(model.opt, type(model))
+    if uses_plugin:
+        model.automatic_settings = {}
+        if state := setup.path('resume_state'):
+            with suppress(CheckpointError):  # a fork may save its states in another format
+                model.automatic_settings = dict(read_checkpoint(state).get('automatic_settings') or {})
+        _fit_grid_period(model, setup)
+        _fit_antialiasing_weight(model, setup)
+        _keep_propagation_frozen(model, setup)
+    _warm_up_ema(model, setup)
+
+
+def choose(model: Any, name: str, value: Any) -> Any:
+    """Return ``value`` in a new run, and the value that it has started with in a resumed one. None is no choice."""
+    if (settings := vars(model).get('automatic_settings')) is None:
+        return None
+    if value and not value_at(model.opt, ('path', 'resume_state')):
+        settings[name] = value
+    return settings.get(name)
+
+
+def _set_default(loss: Loss, name: str, value: float | None, reason: str) -> None:
+    key = dotted((*loss.key, name))
+    if value is None:
+        get_logger().info(f'{key} stays {loss.arguments[name]:g}, with which this run has started.')
+    else:
+        loss.section[name] = value
+        get_logger().info(f'{key} defaults to {value:g}, {reason}.')
+
+
+def _fit_grid_period(model: Any, setup: Setup) -> None:
+    scale = number(setup.opt.get('scale'))
+    if scale in range(1, MIN_SIZE + 1) and SETTINGS['grid_period'] % scale:
+        period = choose(model, 'grid_period', int(scale))
+        for loss in setup.losses.values():
+            if loss.leaves_default('grid_period'):
+                _set_default(loss, 'grid_period', period, 'which is the scale')
+
+
+def _fit_antialiasing_weight(model: Any, setup: Setup) -> None:
+    """Scale the penalties, which are made for an L1 loss, to the slope of the run's Huber loss."""
+    losses = setup.losses.values()
+    if any(each.section['type'] in _OTHER_PIXEL_LOSSES or each.section.get('l1_weight') for each in losses):
+        return
+    hubers = [each for each in losses if each.kind == 'HuberLoss' and each.arguments.get('reduction') == 'mean']
+    slope = sum(setup.weight_of(each) * number(each.arguments.get('delta')) for each in hubers)
+    shared = {1, *(setup.outer_weight(each.key) for each in hubers)} - {0}
+    for loss in losses if slope > 0 else ():
+        # A factor that a CombinedLoss applies only to this loss is already the user's choice of its weight.
+        factor = setup.outer_weight(loss.key)
+        if loss.kind == 'AntialiasingLoss' and loss.leaves_default('loss_weight') and factor in shared:
+            weight = choose(model, f'weight of {dotted(loss.key)}', slope / factor)
+            _set_default(loss, 'loss_weight', weight, "which is HuberLoss's weight times its delta")
+
+
+def _keep_propagation_frozen(model: Any, setup: Setup) -> None:
+    """Keep the frozen layers of ``BasicVSRHead`` frozen when BasicSR unfreezes all layers at the end of fix_flow."""
+    is_head = value_at(setup.opt, ('network_g', 'type')) == 'BasicVSRHead'
+    if is_head and choose(model, 'frozen_propagation', bool(setup.train('fix_flow'))):
+        given = setup.train('freeze_g') or []
+        model.opt['train']['freeze_g'] = [*(given if isinstance(given, list) else [given]), ALL_BUT_RECONSTRUCTION]
+
+
+def _warm_up_ema(model: Any, setup: Setup) -> None:
+    """Raise the decay gradually if the run is too short for it. Longer runs keep BasicSR's average."""
+    decay, skipped = number(setup.train('ema_decay'), 0), setup.gan_schedule[0]
+    if not 0 < decay < 1 or not setup.train('total_iter'):
+        return
+    steps = max(setup.iterations - skipped, 0)
+    is_slow = decay**steps > _LARGEST_EMA_REMAINDER
+    is_stock = hash_source(getattr(model, 'model_ema', None)) == stock_hash('BaseModel.model_ema')
+    if choose(model, 'ema_warmup', is_slow and is_stock):
+        model.model_ema = wrap(model.model_ema, partial(_average, model, skipped))
+        get_logger().info(f'train.ema_decay: the decay rises from 0.1 toward {decay:g}, because the run is short.')
+    elif is_slow and steps > 1:
+        get_logger().warning(
+            f'train.ema_decay is {decay:g}, with which {decay**steps:.0%} of the EMA weights are still the initial '
+            f'weights after {steps} generator steps. Unless you extend the run, lower it, or test the weights params.'
+        )
+
+
+def _average(model: Any, skipped: int, original: Function, decay: float, /, *args: Any, **kwargs: Any) -> Any:
+    """Limit the decay as TensorFlow's ``ExponentialMovingAverage`` does, which is independent of ``total_iter``."""
+    # The generator's scheduler counts its iterations, also after a resume or a rollback.
+    if (done := getattr(next(iter(getattr(model, 'schedulers', ())), None), 'last_epoch', None)) is not None:
+        done = max(done - skipped, 0)
+        decay = min(decay, (1 + done) / (10 + done))
+    return original(decay, *args, **kwargs)
