@@ -8,7 +8,7 @@ from torch import Tensor, nn
 from dlvr_plugin.core.declarations import NOT_EMPTY, Built, check_arguments
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.losses.loss_lookup import build_loss
-from dlvr_plugin.losses.targets import accepts_windows, find_frame_keys, target_of
+from dlvr_plugin.losses.targets import arguments_for
 from dlvr_plugin.method._runtime.calls import note_call
 from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
 from dlvr_plugin.method.paper.huber import Weight
@@ -64,8 +64,8 @@ class CombinedLoss(nn.Module):
         Args:
             *inputs: Usually the output, (B, C, H, W) or (B, T, C, H, W), and ground truth of the same shape. If the
                 ground truth is a window (B, T, C, H, W) for each restored frame, a loss gets only the center frame,
-                unless its ``accepts_windows`` is True. BasicSR's ``PerceptualLoss``, and any loss whose
-                ``accepts_clips`` is False, gets clips as a batch of frames.
+                unless its ``accepts_windows`` is True. BasicSR's losses for frames, and any loss whose
+                ``accepts_clips`` is False, get clips as a batch of frames. ``WeightedTVLoss`` gets no ground truth.
             **options: Passed to every loss, such as the ``weight`` of a mask. Ground truth that is passed as
                 ``target`` or ``gt`` is treated as in ``inputs``.
 
@@ -78,8 +78,8 @@ class CombinedLoss(nn.Module):
         note_call(self)
         terms: list[Tensor | float] = []
         for index, (loss, weight) in enumerate(zip(self.losses, self.weights, strict=True)):
-            given = _arguments_for(loss, {**dict(enumerate(inputs)), **options})
-            result = loss(*[given[place] for place in range(len(inputs))], **{name: given[name] for name in options})
+            args, kwargs = arguments_for('CombinedLoss', loss, inputs, options)
+            result = loss(*args, **kwargs)
             terms.append(_weighted_sum(result, weight, f'losses[{index}] of CombinedLoss, {type(loss).__name__},'))
         if not isinstance(total := sum(terms), Tensor):
             raise InvalidValueError('No loss in CombinedLoss returned a tensor. Give one of them a weight above 0.')
@@ -128,19 +128,3 @@ def _as_module(entry: Any, key: str) -> nn.Module:
     if isinstance(owner, nn.Module) and loss in (owner.forward, owner.__call__):
         return owner  # only a submodule is saved and moved to the device
     return loss if isinstance(loss, nn.Module) else _Function(loss)
-
-
-def _arguments_for(loss: nn.Module, given: dict[Any, Any]) -> dict[Any, Any]:
-    """Select the center of a window and split clips, if the loss cannot. Other inputs, as of a GAN loss, stay."""
-    if not (keys := find_frame_keys(given)) or accepts_windows(loss):
-        return given
-    output, gt = keys
-    given = {**given, gt: target_of('CombinedLoss', given[output], given[gt])}
-    is_vgg = any(each.__name__ == 'PerceptualLoss' for each in type(loss).__mro__)  # each fork has its own copy
-    if getattr(loss, 'accepts_clips', not is_vgg):
-        return given
-    return {key: each.flatten(0, 1) if _is_clip(each) else each for key, each in given.items()}
-
-
-def _is_clip(value: Any) -> bool:
-    return isinstance(value, Tensor) and value.dim() == 5

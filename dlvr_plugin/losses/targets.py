@@ -1,7 +1,7 @@
 """Matches a loss's output with ground truth of another shape, such as a window of frames or gray in three channels."""
 
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Mapping, Sequence
+from typing import Any, TypeGuard
 
 from torch import Tensor, nn
 
@@ -10,6 +10,63 @@ from dlvr_plugin.core.errors import InvalidValueError
 
 # The position and the usual names of a loss's first two arguments.
 _FRAME_KEYS = ((0, 'pred', 'output', 'input', 'x'), (1, 'target', 'gt', 'y'))
+# BasicSR's losses are recognized by name, because each fork has its own copies.
+_PIXEL_LOSSES = ('L1Loss', 'MSELoss', 'CharbonnierLoss')
+
+
+def are_frames(value: Any) -> TypeGuard[Tensor]:
+    """Return True for a batch of frames (B, C, H, W) or clips (B, T, C, H, W)."""
+    return isinstance(value, Tensor) and value.dim() in (4, 5)
+
+
+def arguments_for(
+    name: str, loss: nn.Module, inputs: Sequence[Any], options: Mapping[str, Any]
+) -> tuple[tuple[Any, ...], dict[str, Any]]:
+    """Adapt the arguments of a call ``loss(output, gt, ...)`` to the loss. ``name`` identifies the caller in errors.
+
+    The center of a window is selected and clips are split into frames, if the loss cannot do so. ``WeightedTVLoss``
+    gets no ground truth. Other inputs, as of a GAN loss, stay as they are.
+
+    Raises:
+        InvalidValueError: If a window has an even number of frames.
+    """
+    given: dict[Any, Any] = {**dict(enumerate(inputs)), **options}
+    if not accepts_windows(loss):
+        if keys := find_frame_keys(given):
+            output, gt = (given[key] for key in keys)
+            masks = [key for key, each in given.items() if _is_clip(each) and each.shape[:-3] == gt.shape[:-3]]
+            given.update({key: target_of(name, output, given[key]) for key in (keys[1], *masks)})
+            # It would take the ground truth for its weight. A weight for all channels is not ground truth.
+            if is_total_variation(loss) and gt.shape[-3:] == output.shape[-3:]:
+                del given[keys[1]]
+        clips = [each for each in given.values() if _is_clip(each)]
+        # If only one of the two is a clip, splitting it would hide that they do not match.
+        is_paired = all(_is_clip(given[key]) for key in keys if key in given)
+        if clips and is_paired and not _accepts_clips(loss, has_mask=len(clips) > 2):
+            given = {key: _as_frames(each, clips[0]) if _is_clip(each) else each for key, each in given.items()}
+    positional = tuple(each for key, each in given.items() if isinstance(key, int))
+    return positional, {key: each for key, each in given.items() if isinstance(key, str)}
+
+
+def _is_clip(value: Any) -> bool:
+    return isinstance(value, Tensor) and value.dim() == 5
+
+
+def _as_frames(clip: Tensor, output: Tensor) -> Tensor:
+    sides = [b if a == 1 else a for a, b in zip(clip.shape[:2], output.shape, strict=False)]  # as for a shared mask
+    return clip.expand(*sides, -1, -1, -1).flatten(0, 1)
+
+
+def _accepts_clips(loss: nn.Module, *, has_mask: bool) -> bool:
+    is_vgg = any(each.__name__ == 'PerceptualLoss' for each in type(loss).__mro__)
+    is_masked = has_mask and type(loss).__name__ in _PIXEL_LOSSES  # their mean takes axis 1 of a mask for the channels
+    return bool(getattr(loss, 'accepts_clips', not (is_vgg or is_masked or is_total_variation(loss))))
+
+
+def is_total_variation(loss: nn.Module) -> bool:
+    """Return True for BasicSR's ``WeightedTVLoss``, which takes frames (B, C, H, W) and a weight, but no target."""
+    owner = next(each for each in type(loss).__mro__ if 'forward' in vars(each))
+    return owner.__name__ == 'WeightedTVLoss' and vars(owner)['forward'].__code__.co_varnames[2:3] == ('weight',)
 
 
 def find_frame_keys(arguments: Mapping[Any, Any]) -> list[int | str]:

@@ -1,12 +1,11 @@
 """The stock EDVRModel trains on ground-truth windows with both entry points."""
 
-from types import SimpleNamespace
+import re
 
 import pytest
-import torch
+from basicsr.utils.registry import LOSS_REGISTRY
+from torch import nn
 
-from dlvr_plugin.losses import HuberLoss
-from dlvr_plugin.runs.checks.batch_fit import report_broadcasts
 from tests.helpers import as_host_model, tiny_options
 
 pytestmark = pytest.mark.extended
@@ -26,10 +25,35 @@ def test_matching_losses_work_in_both_slots(entry_point, clip_root, host_log, or
     assert not any('broadcast' in line for line in host_log)
 
 
-@pytest.mark.parametrize(('batch', 'code'), [(1, 0), (2, 1), (3, 0)])
-def test_pixel_loss_that_broadcasts_is_reported_once(entry_point, clip_root, host_log, batch, code):
-    assert entry_point(window_options(clip_root, batch, 'CharbonnierLoss')) == code
-    assert sum('train.pixel_opt: CharbonnierLoss' in line and 'HuberLoss' in line for line in host_log) == 1
+def first_pixel_loss(log):
+    return next(found[1] for line in log if (found := re.search(r'l_pix: (\S+)', line)))
+
+
+@pytest.mark.parametrize('batch', [1, 2, 3])
+def test_stock_pixel_loss_gets_the_center_frame(entry_point, clip_root, host_log, batch):
+    values = []
+    for gt_frames in ('all', 'middle'):
+        opt = window_options(clip_root, batch, 'CharbonnierLoss')
+        opt['datasets']['train']['gt_frames'] = gt_frames
+        host_log.clear()
+        assert entry_point(opt) == 0
+        assert not any('broadcast' in line for line in host_log)
+        values.append(first_pixel_loss(host_log))
+    assert values[0] == values[1]
+
+
+class Subtracts(nn.Module):
+    def forward(self, pred, target):
+        return (pred - target).abs().mean()
+
+
+@pytest.mark.parametrize(('allow', 'code'), [([], 1), (['broadcast'], 0)])
+def test_custom_loss_that_broadcasts_stops_the_run(entry_point, clip_root, host_log, monkeypatch, allow, code):
+    monkeypatch.setitem(LOSS_REGISTRY._obj_map, 'Subtracts', Subtracts)
+    assert entry_point(window_options(clip_root, 1, 'Subtracts') | {'allow': allow}) == code
+    assert sum(line.count('Subtracts gets one restored frame') for line in host_log) <= 1
+    assert any('allow: [broadcast]' in line for line in host_log) == bool(code)
+    assert any('l_pix: ' in line for line in host_log) != bool(code)
 
 
 def test_generator_that_restores_another_frame_is_reported(entry_point, clip_root, host_log):
@@ -37,13 +61,3 @@ def test_generator_that_restores_another_frame_is_reported(entry_point, clip_roo
     opt['network_g']['center_frame_idx'] = 0
     assert entry_point(opt) == 0
     assert any(line.startswith('network_g.center_frame_idx is 0') for line in host_log)
-
-
-def test_subclass_with_its_own_forward_is_not_trusted_with_a_window():
-    class WithL1(HuberLoss):
-        def forward(self, pred, target):
-            return super().forward(pred, target) + (pred - target).abs().mean()
-
-    report_broadcasts(model := SimpleNamespace(opt={}, cri_pix=WithL1()), (warnings := []).append)
-    model.cri_pix(torch.rand(1, 3, 4, 4), torch.rand(1, 3, 3, 4, 4))
-    assert 'accepts_windows' in warnings[0]

@@ -101,7 +101,7 @@ def test_frvsr_model_works_as_host_model():
 
 def test_start_check_does_not_call_the_wrapped_loss_while_only_t_is_trained():
     model = build_model(frvsr_options(over_space=True, warp_opt=HUBER, init_t_iters=1, total_iter=2))
-    watch_first_steps(model, is_strict=False)
+    watch_first_steps(model)
     model.feed_data(sample())
     model.optimize_parameters(1)
     assert {'l_t_real', 'l_warp'} & model.get_current_log().keys() == {'l_t_real'}

@@ -18,7 +18,7 @@ def build(host_model, **options):
 
 def watched(model):
     model.opt['train'].setdefault('total_iter', 0)
-    watch_first_steps(model, is_strict=False)
+    watch_first_steps(model)
     return model
 
 

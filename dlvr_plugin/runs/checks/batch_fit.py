@@ -5,11 +5,10 @@ Shapes: inputs are frames (B, C, h, w) or clips (B, T, C, h, w). Outputs and gro
 
 import math
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from copy import deepcopy
-from functools import partial
-from typing import Any, TypeGuard
+from typing import Any
 
 import torch
 from basicsr.models.base_model import BaseModel
@@ -20,17 +19,13 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.log import muted
 from dlvr_plugin.core.random_state import random_states_kept
-from dlvr_plugin.core.versions import is_compiling
-from dlvr_plugin.losses.combined_loss import CombinedLoss
-from dlvr_plugin.losses.targets import accepts_windows, is_window_of
+from dlvr_plugin.losses.targets import accepts_windows, are_frames, is_window_of
 from dlvr_plugin.method._runtime.scalar_loss import ScalarLoss
 from dlvr_plugin.options.yaml_reader import value_at
+from dlvr_plugin.runs.checks.loss_inputs import describe_broadcast, frame_losses_of, is_fitted
 from dlvr_plugin.weights.held_losses import LOSS_OPTIONS
 
 _NOT_SCALAR = 'train.{0} must return a scalar. Set train.{0}.reduction to mean, or choose another type.'
-_USE_CENTER_FRAMES = (
-    'Use a dataset that returns only the center frame, such as REDSDataset, or ClipDataset with gt_frames: middle.'
-)
 
 
 @contextmanager
@@ -146,11 +141,6 @@ def _has_unpacked_samples(model: BaseModel, value: Any) -> bool:
     return False
 
 
-def are_frames(value: Any) -> TypeGuard[torch.Tensor]:
-    """Return True for a batch of frames (B, C, H, W) or clips (B, T, C, H, W)."""
-    return torch.is_tensor(value) and value.dim() in (4, 5)
-
-
 def explain_results(results: Mapping[str, Any], error: str) -> str | None:
     """Return an error message if any loss returned a value that BasicSR does not accept, or None if all are valid."""
     for name, result in results.items():
@@ -179,11 +169,11 @@ def explain_shapes(model: BaseModel) -> str | None:
     output, gt = (vars(model).get(name) for name in ('output', 'gt'))
     if not (are_frames(output) and are_frames(gt)) or output.shape[1:-3] == gt.shape[1:-3]:
         return None
-    losses = {name: loss for name, loss in _losses_of(model).items() if name != 'gan_opt'}
+    losses = dict(frame_losses_of(model))
     has_time_axis = output.shape[1:-3] == (1,)
     if losses and (is_window_of(output, gt) or has_time_axis):
-        name = next((name for name, loss in losses.items() if not accepts_windows(loss)), None)
-        return name and _describe_broadcast(name, losses[name], output, gt)
+        unfit = (name for name, loss in losses.items() if not (accepts_windows(loss) or is_fitted(model, loss)))
+        return next((describe_broadcast(name, losses[name], output, gt) for name in unfit), None)
     if output.dim() == gt.dim():  # a custom model may select the frames itself
         return None
     frames, names = ('the center frame', 'middle') if output.dim() == 4 else ('all frames', 'all')
@@ -193,71 +183,6 @@ def explain_shapes(model: BaseModel) -> str | None:
     )
 
 
-def report_broadcasts(
-    model: BaseModel, report: Callable[[str], object], report_other: Callable[[str], object] | None = None
-) -> None:
-    """Report a loss whose first call succeeds only by broadcasting, and therefore compares the wrong values.
-
-    Args:
-        model: A BasicSR model.
-        report: Receives the warning for one frame (B, C, H, W) and a whole window, which trains toward blurred frames.
-        report_other: Receives the warning for any other difference in shape. The default is ``report``.
-    """
-    handles: dict[str, Any] = {}
-
-    def check(name: str, loss: nn.Module, inputs: tuple[Any, ...], result: Any) -> None:
-        if is_compiling():  # the check would break a user's graph
-            return
-        handles[name].remove()
-        if len(inputs) < 2 or not all(map(are_frames, inputs[:2])) or accepts_windows(loss):
-            return
-        output, gt = inputs[:2]
-        sides = list(zip(output.shape[::-1], gt.shape[::-1], strict=False))
-        if output.dim() == 4 and is_window_of(output, gt):
-            report(_describe_broadcast(name, loss, output, gt))
-        elif all(a == b or 1 in (a, b) for a, b in sides):
-            compared = math.prod(torch.broadcast_shapes(output.shape, gt.shape))
-            if compared > min(output.numel(), gt.numel()):
-                (report_other or report)(_describe_broadcast(name, loss, output, gt))
-
-    for outer in _losses_of(model).items():
-        for name, loss in _with_nested(*outer):
-            handles[name] = loss.register_forward_hook(partial(check, name))
-
-
 def _losses_of(model: BaseModel) -> dict[str, nn.Module]:
     found = {name: loss for key, name in LOSS_OPTIONS.items() if isinstance(loss := vars(model).get(key), nn.Module)}
     return {name: loss for name, loss in found.items() if not isinstance(loss, torch.jit.ScriptModule)}  # no hooks
-
-
-def _with_nested(name: str, loss: nn.Module) -> Iterator[tuple[str, nn.Module]]:
-    """Yield a loss, and the losses inside it if it is a ``CombinedLoss``, each with its option."""
-    yield name, loss
-    for index, each in enumerate(loss.losses if isinstance(loss, CombinedLoss) else ()):
-        if not isinstance(each, torch.jit.ScriptModule):
-            yield from _with_nested(f'{name}.losses[{index}]', each)
-
-
-def _describe_broadcast(name: str, loss: nn.Module, output: torch.Tensor, gt: torch.Tensor) -> str:
-    start = f'train.{name}: {type(loss).__name__} gets'
-    if not is_window_of(output, gt) or gt.shape[1] == 1:
-        if output.shape[-3:] != gt.shape[-3:]:
-            fix = 'Give network_g the output channels of the ground truth, for example with num_out_ch.'
-        elif output.shape[1:-3] == (1,):
-            fix = 'Remove the time axis from the output of network_g, or use HuberLoss, which accepts it.'
-        else:
-            fix = 'Use a dataset with the ground truth of all restored frames, such as ClipDataset with gt_frames: all.'
-        return (
-            f'{start} an output {tuple(output.shape)} and ground truth {tuple(gt.shape)}, so it would broadcast and '
-            f'compare the wrong values. {fix}'
-        )
-    other = ' To keep the window for the relation loss, use HuberLoss, which selects the center frame.'
-    other *= name == 'pixel_opt'
-    if not is_known_code(type(loss)):
-        other += ' If this loss selects the center frame itself, set accepts_windows = True in its class.'
-    if output.dim() == 5:
-        other += ' With other losses, also remove the time axis from the output of network_g.'
-    return (
-        f'{start} one restored frame and a window of {gt.shape[1]} ground-truth frames, so it would broadcast over the '
-        f'window and compare the wrong frames. {_USE_CENTER_FRAMES}{other}'
-    )

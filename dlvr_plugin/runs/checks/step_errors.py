@@ -33,13 +33,12 @@ from dlvr_plugin.core.random_state import random_states_kept
 from dlvr_plugin.core.registries import LOSS_REGISTRY, METRIC_REGISTRY
 from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.core.wrappers import Function, wrap
-from dlvr_plugin.losses.targets import is_window_of
+from dlvr_plugin.losses.targets import are_frames
 from dlvr_plugin.models.host_contract import advise_on_type, describe_wrong_output
 from dlvr_plugin.options.locations import repeats_earlier_set
 from dlvr_plugin.options.yaml_reader import dotted, value_at
 from dlvr_plugin.runs.checks.batch_fit import (
     advise_on_network,
-    are_frames,
     describe_output,
     explain_by_spec,
     explain_results,
@@ -270,11 +269,8 @@ def _place_in_custom_module(error: Exception) -> str:
     return ''
 
 
-def watch_first_steps(model: Any, *, is_strict: bool) -> None:
-    """Wrap ``optimize_parameters`` to explain its errors, until a step has computed the generator's losses.
-
-    With ``is_strict``, also reject a known model's step that broadcasts one ground-truth frame over a clip.
-    """
+def watch_first_steps(model: Any) -> None:
+    """Wrap ``optimize_parameters`` to explain its errors, until a step has computed the generator's losses."""
     has_succeeded, is_first, is_known = False, True, is_known_code(model)
 
     def watch(step: Function, /, *args: Any, **kwargs: Any) -> Any:
@@ -286,9 +282,7 @@ def watch_first_steps(model: Any, *, is_strict: bool) -> None:
             has_succeeded = bool(losses.keys() - {'gan_opt'})
             if is_first and is_known and not has_succeeded:
                 _try_later_losses(model)
-        is_first, problem = False, is_strict and is_known and explain_shapes(model)
-        if problem and not (losses and is_window_of(model.output, model.gt)):
-            raise InvalidValueError(problem)
+        is_first = False
         return result
 
     model.optimize_parameters = wrap(model.optimize_parameters, watch)

@@ -9,7 +9,8 @@ from torch import nn
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.losses import CombinedLoss
-from dlvr_plugin.runs.checks.batch_fit import recording_losses, report_broadcasts
+from dlvr_plugin.runs.checks.batch_fit import recording_losses
+from dlvr_plugin.runs.checks.loss_inputs import report_broadcasts
 from dlvr_plugin.runs.checks.step_errors import explaining_failure
 
 
@@ -59,7 +60,7 @@ def test_failure_in_another_network_is_not_blamed_on_the_discriminator():
 @pytest.mark.filterwarnings('ignore:Using a target size')
 @pytest.mark.parametrize(('shape', 'count'), [((2, 1, 8, 8), 1), ((2, 3, 8, 8), 0)])
 def test_broadcast_inside_a_combined_loss_is_reported_once(shape, count):
-    model, found = SimpleNamespace(cri_pix=CombinedLoss(losses=[CombinedLoss(losses=[nn.L1Loss()])])), []
+    model, found = SimpleNamespace(opt={}, cri_pix=CombinedLoss(losses=[CombinedLoss(losses=[nn.L1Loss()])])), []
     report_broadcasts(model, found.append)
     for _ in range(2):
         model.cri_pix(torch.zeros(shape), torch.ones(2, 5, 3, 8, 8))
@@ -78,7 +79,7 @@ def test_model_may_reduce_per_sample_values_and_log_its_own_style_loss():
 
 @pytest.mark.slow
 def test_watched_loss_compiles_as_one_graph():
-    model = SimpleNamespace(cri_pix=nn.L1Loss())
+    model = SimpleNamespace(opt={}, cri_pix=nn.L1Loss())
     report_broadcasts(model, print)
     step = torch.compile(lambda x, y: 2 * model.cri_pix(x, y), fullgraph=True, backend='eager')
     with recording_losses(model), explaining_failure(model):

@@ -31,7 +31,7 @@ def everything(training):
     optimizers = [optimizer.state_dict() for optimizer in model.optimizers]
     flags = [(each.requires_grad, each.grad) for each in model.net_g.parameters()]
     numbers = random.getstate(), torch.random.get_rng_state()
-    of_check = {'start_warnings', 'start_conflicts', 'explaining_validation', 'optimize_parameters'}
+    of_check = {'start_warnings', 'explaining_validation', 'optimize_parameters'}
     attributes = vars(model).keys() - of_check
     return copy.deepcopy((networks, optimizers, flags, numbers, len(attributes)))
 

@@ -77,7 +77,6 @@ def options(clip_root, kind, changes):
         (SPACE, {'scale': 2}, ['scale', '2']),
         (SPACE, {'network_g': X2, 'host_model': 'SRModel'}, ['scale', 'EDSR']),
         (SPACE, {'datasets.train.batch_size_per_gpu': 99}, ['datasets.train', 'batch_size_per_gpu', '99']),
-        (PIXELS, {'datasets.train.gt_frames': 'all', 'train.pixel_opt': {'type': 'L1Loss'}}, ['gt_frames', 'middle']),
         (PIXELS, {'train.perceptual_opt': {'type': 'RelationMatchingLoss'}}, ['RelationMatchingLoss', 'gt_frames']),
         (SPACE, {'train.perceptual_opt': {'type': 'RelationMatchingLoss'}}, ['perceptual_opt', 'EDVRModel']),
         # Networks.
