@@ -10,6 +10,7 @@ channels. Output frames are H x W.
 import inspect
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
+from dataclasses import dataclass
 from typing import Any, Protocol, runtime_checkable
 
 import torch
@@ -42,8 +43,6 @@ _UNSUPPORTED_HOSTS: tuple[tuple[type[Any], str], ...] = (
     (RealESRGANModel, 'synthesizes its own low-quality inputs from single images'),
     (RealESRNetModel, 'synthesizes its own low-quality inputs from single images'),
 )
-PATIENCE = 3
-"""The number of expected perceptual loss calls that a host model may miss before an error is raised."""
 
 
 def as_loss(model: str) -> str:
@@ -139,14 +138,6 @@ class PicksOutput(Protocol):
 
 
 @runtime_checkable
-class BeginsLater(Protocol):
-    """Protocol for BasicSR models that only enable their perceptual loss after a number of iterations."""
-
-    first_perceptual_iter: int
-    """The iteration of the first call, where 1 is the first iteration that trains the generator."""
-
-
-@runtime_checkable
 class HasDiscriminator(Protocol):
     """Protocol for BasicSR GAN models, which update only the discriminator in some iterations."""
 
@@ -195,45 +186,12 @@ def bind_step(
     return given[places[0]], step_at
 
 
+@dataclass
 class PerceptualCalls:
-    """Checks that the wrapped BasicSR model, whose class name is ``host``, calls its perceptual loss in training."""
+    """Records whether the BasicSR model, whose class name is ``host``, has called its perceptual loss in training."""
 
-    def __init__(self, host: str, generator_type: GeneratorType) -> None:
-        self.host, self.generator_type, self.seen = host, generator_type, False
-        self._first_iter: int | None = None  # the first iteration run by this process
-        self._missed: frozenset[int] = frozenset()
-
-    def check(self, model: Any, current_iter: int) -> None:
-        """Check after each iteration that the model has called its perceptual loss at least once.
-
-        A call is expected every ``net_d_iters`` iterations, starting at ``first_perceptual_iter`` or after
-        ``net_d_init_iters``, whichever is later. Runs that resume after the first ``PATIENCE`` expected calls are not
-        checked, because a model may disable the loss later in training. ``current_iter`` is 1 in the first iteration
-        that trains the generator.
-
-        Raises:
-            InvalidValueError: If the first ``PATIENCE`` expected calls were all missed.
-        """
-        if self._first_iter is None:
-            self._first_iter = current_iter
-        every, first = 1, 1
-        if isinstance(model, HasDiscriminator):
-            every, first = model.net_d_iters, model.net_d_init_iters + 1
-        if isinstance(model, BeginsLater):
-            first = max(first, model.first_perceptual_iter)
-        last = (-(-first // every) + PATIENCE - 1) * every
-        if self.seen or self._first_iter > last or current_iter < first or current_iter % every:
-            return
-        self._missed |= {current_iter}
-        if len(self._missed) < PATIENCE:
-            return
-        raise InvalidValueError(
-            f'host_model: {self.host} did not call its perceptual loss in generator iterations '
-            f'{", ".join(map(str, sorted(self._missed)))}, so the loss network is neither trained nor used. '
-            f'Set host_model: {PLAIN_HOSTS[self.generator_type]}, or call self.cri_perceptual(output, gt) in '
-            f'{self.host}.optimize_parameters. If the model enables the loss later in training, set its '
-            f'first_perceptual_iter attribute. {as_loss(self.host)}'
-        )
+    host: str
+    seen: bool = False
 
 
 def check_paired(model: Any, data: dict[str, Any]) -> None:

@@ -119,7 +119,7 @@ class HostWithLossNetwork(DelayedSchedules):
     def __init__(self, opt: dict[str, Any]) -> None:
         host_model = find_host_model(opt)
         self.generator_type = find_generator_type(opt, host_model)
-        self.perceptual_calls = PerceptualCalls(host_model.__name__, self.generator_type)
+        self.perceptual_calls = PerceptualCalls(host_model.__name__)
         if opt['is_train']:
             self.options = self.Options.from_options(opt)
             self.options.check_generator(self.generator_type)

@@ -50,8 +50,8 @@ class LossNetworkModel(HostWithLossNetwork):
             **kwargs: The same arguments by name.
 
         Raises:
-            InvalidValueError: If G does not return restored frames, the host model never calls its perceptual loss, or
-                the host model applies an unsupported transform to the ground truth.
+            InvalidValueError: If G does not return restored frames, or the host model applies an unsupported
+                transform to the ground truth.
         """
         current_iter, update_g = bind_step(super().optimize_parameters, self.perceptual_calls.host, args, kwargs)
         self.generator_iter = current_iter - self.options.init_t_iters
@@ -63,7 +63,6 @@ class LossNetworkModel(HostWithLossNetwork):
         else:
             # The host model runs G, adds its pixel loss to the result of learn_from_t, and steps G's optimizer.
             update_g(self.generator_iter)
-            self.perceptual_calls.check(self, self.generator_iter)
         if self.t_is_due:
             self.optimizer_t.step()
 

@@ -226,13 +226,14 @@ for current_iter in (1, 2, 3):
 
 
 @pytest.mark.slow
-def test_fork_without_registries_reports_an_unused_loss(old_fork, python):
+def test_fork_without_registries_stops_at_an_unused_loss(old_fork, python):
     (old_fork / '__init__.py').touch()
     (old_fork / 'models').mkdir()
     (old_fork / 'models/base_model.py').write_text('class BaseModel:\n    def __init__(self, opt): self.opt = opt')
-    output = python('-c', MODEL_WITHOUT_REGISTRIES, path=[old_fork.parent], warm=False)
-    assert output.count('train.perceptual_opt (AmplitudeLoss) is not used') == 2
-    assert output.count('does call train.pixel_opt') == 2
+    (old_fork.parent / 'loop.py').write_text(MODEL_WITHOUT_REGISTRIES)
+    output = python(old_fork.parent / 'loop.py', path=[old_fork.parent], warm=False, code=1)
+    assert output.count('train.perceptual_opt (AmplitudeLoss) is not used') == 1
+    assert output.count('does call train.pixel_opt') == 1
 
 
 def test_fresh_checkout_of_basicsr_is_not_sent_to_pythonpath(old_fork, host_log):

@@ -62,7 +62,7 @@ def test_documented_steps_train_and_resume_a_nested_t(fork, tmp_path, python):
     for total in (2, 4):
         opt['train']['total_iter'] = total
         file = write_options(opt, tmp_path / 'run.yml')
-        output = python(fork / 'train.py', '-opt', file, '--auto_resume', path=[tmp_path], warm=False)
+        output = python(fork / 'train.py', '-opt', file, '--auto_resume', path=[tmp_path], warm=False, code=1)
         state = torch.load(tmp_path / f'experiments/run/training_states/{total}.state', weights_only=True)
         assert state['losses']['cri_pix.losses.1']['steps'] == total
     assert 'Resuming' in output

@@ -6,7 +6,6 @@ import pytest
 import torch
 from basicsr.models import build_model
 
-from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.runs.training.precision import Precision
 from dlvr_plugin.runs.training.updates import GuardedUpdates
 from tests.models.conftest import sample
@@ -66,32 +65,6 @@ def test_skipping_perceptual_loss_skips_loss_network_update(host_model, train, l
         else:
             assert not keys & (T_KEYS | G_KEYS)
         assert all(p.grad is None for p in model.net_t.parameters()) == (iteration not in learns)
-
-
-@pytest.mark.parametrize('init_t_iters', [0, 2])
-def test_unused_perceptual_loss_raises_error(init_t_iters):
-    model = build('NeverCalling', train={'init_t_iters': init_t_iters})
-    for iteration in range(1, init_t_iters + 3):
-        assert moved(model, iteration) == (iteration <= init_t_iters)
-    model.feed_data(sample())
-    with pytest.raises(InvalidValueError, match='host_model: NeverCalling .*1, 2, 3.*SRModel.*cri_perceptual'):
-        model.optimize_parameters(init_t_iters + 3)
-
-
-def test_discriminator_only_steps_may_skip_perceptual_loss():
-    model = build('SRGANModel', train={'net_d_iters': 2, 'net_d_init_iters': 3})
-    model.cri_perceptual = None  # simulate a host model that dropped the loss
-    for iteration in range(1, 8):
-        model.feed_data(sample())
-        model.optimize_parameters(iteration)
-    with pytest.raises(InvalidValueError, match='iterations 4, 6, 8'):
-        model.optimize_parameters(8)
-    resumed = build('SRGANModel', train={'net_d_iters': 2, 'net_d_init_iters': 3})
-    resumed.cri_perceptual = None  # a host model may stop calling the loss and be resumed later
-    for iteration in range(9, 16):
-        resumed.feed_data(sample())
-        resumed.optimize_parameters(iteration)
-    assert not resumed.perceptual_calls.seen
 
 
 def test_gradients_accumulate_over_two_perceptual_loss_calls():

@@ -27,6 +27,7 @@ def watch_losses(model: Any, sections: Sequence[LossSection]) -> None:
         adapters: dict[str, Function] = {
             'optimize_parameters': steps.optimize,
             'update_learning_rate': steps.schedule,
+            'save': functools.partial(steps.save, weakref.ref(model)),
             'get_current_log': functools.partial(steps.log, weakref.ref(model)),
         }
         for name, adapter in adapters.items():
@@ -85,6 +86,29 @@ class _Steps:
                 self._use.after_step(self._current_iter)
             self._start(original, args, kwargs)
         return original(*args, **kwargs)
+
+    def save(self, find_model: Function, original: Function, /, *args: Any, **kwargs: Any) -> Any:
+        """Finish the check after the save with the iteration -1, since an error at exit would not set the exit code."""
+        result, model = original(*args, **kwargs), find_model()
+        if not (self._use.has_doubts_at_end and any(type(n) is int and n == -1 for n in (*args, *kwargs.values()))):
+            return result
+        if not hasattr(model, 'run_state'):
+            # A modified loop may save only in rank 0, and a launcher kills that rank when another one exits.
+            if not model.opt.get('rank'):
+                self._use.finish(is_collective=False)
+        elif model.opt.get('val') is not None and (num_sets := len(model.opt['datasets']) - 1):
+            model.validation = wrap(model.validation, functools.partial(self._validate, [None] * num_sets))
+        else:
+            self._use.finish()
+        return result
+
+    def _validate(self, remaining: list[None], original: Function, /, *args: Any, **kwargs: Any) -> Any:
+        """Let BasicSR's loop run its final validations first."""
+        result = original(*args, **kwargs)
+        del remaining[-1:]
+        if not remaining:
+            self._use.finish()
+        return result
 
     def log(self, find_model: Function, original: Function, /, *args: Any, **kwargs: Any) -> Any:
         values, model = original(*args, **kwargs), find_model()

@@ -16,6 +16,7 @@ from basicsr.utils.registry import LOSS_REGISTRY, MODEL_REGISTRY
 from dlvr_plugin import losses
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.method._runtime.calls import RECORDS
+from dlvr_plugin.options.yaml_reader import OptionsError
 from tests.basicsr_integration.stock_runs import image_options, weights_in
 from tests.helpers import tiny_options, write_options
 from tests.runs.training.runs import assert_equal
@@ -64,6 +65,65 @@ class StartsLate(NeverCalls):
 
 class DeclaresStart(StartsLate):
     first_perceptual_iter = 5
+
+
+class EndsEarly(NeverCalls):
+    def losses(self, current_iter):
+        return super().losses(current_iter) + (self.cri_perceptual(self.output, self.gt) if current_iter < 2 else 0)
+
+
+class SwitchesStep(NeverCalls):
+    def optimize_parameters(self, current_iter):
+        (SRModel if current_iter > 4 else NeverCalls).optimize_parameters(self, current_iter)
+
+
+class DelaysBaseStep(SRModel):
+    def optimize_parameters(self, current_iter):
+        self.log_dict = {}
+        if current_iter > 4:
+            super().optimize_parameters(current_iter)
+
+
+class ComputesName(NeverCalls):
+    def losses(self, current_iter):
+        names = ['pix', 'perceptual'][: 1 + (current_iter > 4)]
+        return sum(getattr(self, f'cri_{name}')(self.output, self.gt) for name in names)
+
+
+class HasAlias(NeverCalls):
+    def init_training_settings(self):
+        super().init_training_settings()
+        self.late = {'cri_perceptual': self.cri_perceptual}
+
+    def losses(self, current_iter):
+        late = [each(self.output, self.gt) for each in self.late.values() if current_iter > 4]
+        return super().losses(current_iter) + sum(late)
+
+
+class HasClosure(NeverCalls):
+    def init_training_settings(self):
+        super().init_training_settings()
+        self.late = [lambda: self.cri_perceptual(self.output, self.gt)]
+
+    def losses(self, current_iter):
+        return super().losses(current_iter) + (self.late[0]() if current_iter > 4 else 0)
+
+
+class BuildsLate(NeverBuilds):
+    def losses(self, current_iter):
+        late = [each for key, each in self.opt['train'].items() if key.startswith('percep') and current_iter > 4]
+        return super().losses(current_iter) + sum(build_loss(each)(self.output, self.gt) for each in late)
+
+
+class CallsInValidation(NeverCalls):
+    def test(self):
+        super().test()
+        self.score = self.cri_perceptual(self.output, self.gt)
+
+
+class CallsInRankOne(NeverCalls):
+    def losses(self, current_iter):
+        return super().losses(current_iter) + (self.cri_perceptual(self.output, self.gt) if self.opt['rank'] else 0)
 
 
 class CallsForward(NeverCalls):
@@ -169,8 +229,8 @@ def reports(log):
     return [line for line in log if ' is not used: ' in line]
 
 
-def following(opt, warning):
-    changes = yaml.safe_load(textwrap.dedent(warning.partition('\n')[2]))
+def following(opt, error):
+    changes = yaml.safe_load(textwrap.dedent(error.partition('\n')[2].partition('\n(Set')[0]))
     return opt | changes | {'train': opt['train'] | changes['train']}
 
 
@@ -184,14 +244,11 @@ def combined(*entries):
 
 
 @pytest.mark.parametrize(('model', 'fact'), [(NeverCalls, 'has not called'), (NeverBuilds, 'has not built')])
-def test_unused_loss_is_reported_early_and_at_the_end(entry_point, options, host_log, model, fact):
-    assert entry_point(options(model, perceptual_opt=LEARNED)) == 0
-    first, last = reports(host_log)
-    assert all(
-        each.startswith('train.perceptual_opt (LearnedPerceptualLoss)') and fact in each for each in (first, last)
-    )
-    steps = [index for index, line in enumerate(host_log) if re.search(r'iter: +4\b', line) and 'l_pix' in line]
-    assert host_log.index(first) < steps[0] < host_log.index(last)
+def test_loss_that_no_code_refers_to_stops_the_run_early(entry_point, options, host_log, tmp_path, model, fact):
+    assert entry_point(options(model, perceptual_opt=LEARNED)) == 1
+    (error,) = reports(host_log)
+    assert all(each in error for each in ('train.perceptual_opt (LearnedPerceptualLoss)', fact, 'allow: [unused_loss]'))
+    assert not list(tmp_path.glob('experiments/tiny/models/*'))
     assert not any('pointwise recipe' in line for line in host_log)
     assert RECORDS == []
 
@@ -208,8 +265,10 @@ def test_unused_loss_is_reported_early_and_at_the_end(entry_point, options, host
 )
 def test_printed_options_train_with_the_loss(entry_point, options, host_log, tmp_path, model, train, host):
     opt = options(model, **train)
-    assert entry_point(deepcopy(opt)) == 0
-    warning, without = reports(host_log)[0], weights_in(tmp_path)
+    assert entry_point(deepcopy(opt) | {'name': 'stopped'}) == 1
+    warning = reports(host_log)[0]
+    assert entry_point(deepcopy(opt) | {'allow': ['unused_loss']}) == 0
+    without = weights_in(tmp_path)
     assert f'does call train.{host}.' in warning
     host_log.clear()
     assert entry_point(following(opt, warning)) == 0
@@ -231,15 +290,23 @@ def test_printed_options_train_with_the_loss(entry_point, options, host_log, tmp
     ],
 )
 def test_only_the_unused_option_is_named(entry_point, options, host_log, model, train, name):
-    assert entry_point(options(model, total_iter=1, **train)) == 0
+    assert entry_point(options(model, total_iter=1, **train)) == 1
     (warning,) = reports(host_log)
-    assert warning.startswith(name)
+    assert f'{name} is not used' in warning
     assert warning.count('is not used') == 1
 
 
-@pytest.mark.parametrize('model', [CallsForward, BuildsInStep])
-def test_loss_that_bypasses_hooks_counts_as_used(entry_point, options, host_log, model):
-    assert entry_point(options(model, perceptual_opt=HUBER)) == 0
+@pytest.mark.parametrize(
+    ('model', 'loss'),
+    [
+        (CallsForward, HUBER),
+        (CallsForward, {'type': 'OwnForward'}),
+        (BuildsInStep, HUBER),
+        (NeverCalls, combined(HUBER) | {'loss_weight': 0}),
+    ],
+)
+def test_loss_that_bypasses_hooks_or_is_off_is_not_reported(entry_point, options, host_log, model, loss):
+    assert entry_point(options(model, perceptual_opt=loss)) == 0
     assert reports(host_log) == []
 
 
@@ -259,8 +326,9 @@ def test_copied_lazy_or_traced_loss_counts_as_used(entry_point, options, host_lo
 
 
 def test_printed_entry_of_a_list_trains_with_the_loss(options, pipeline, host_log):
-    pipeline(options(CallsList, total_iter=1, terms=[{'type': 'MSELoss'}], perceptual_opt=HUBER))
-    (warning,) = reports(host_log)
+    with pytest.raises(OptionsError) as caught:
+        pipeline(options(CallsList, total_iter=1, terms=[{'type': 'MSELoss'}], perceptual_opt=HUBER))
+    warning = str(caught.value)
     entry = yaml.safe_load(re.search(r'replace train.terms\[0\] with (.*), and replace', warning)[1])
     assert entry == combined({'type': 'MSELoss'}, HUBER)
     host_log.clear()
@@ -276,10 +344,10 @@ def test_printed_entry_of_a_list_trains_with_the_loss(options, pipeline, host_lo
         (PassesMask, {'perceptual_opt': combined({'type': 'AmplitudeLoss'})}),
     ],
 )
-def test_options_that_would_fail_are_not_printed(options, pipeline, host_log, model, train):
-    pipeline(options(model, total_iter=1, **train))
-    (warning,) = reports(host_log)
-    assert 'replace' not in warning
+def test_options_that_would_fail_are_not_printed(options, pipeline, model, train):
+    with pytest.raises(OptionsError, match='is not used') as caught:
+        pipeline(options(model, total_iter=1, **train))
+    assert 'replace' not in str(caught.value)
 
 
 @pytest.mark.parametrize(('model', 'count'), [(StartsLate, 1), (DeclaresStart, 0)])
@@ -290,11 +358,28 @@ def test_late_loss_runs_and_is_not_reported_at_the_end(entry_point, options, hos
     assert steps_of_t(tmp_path, 6) == [2]
 
 
-def test_resumed_run_repeats_the_warning_without_the_recipe(entry_point, options, host_log):
-    assert entry_point(options(NeverCalls, total_iter=1, perceptual_opt=LEARNED)) == 0
+@pytest.mark.parametrize('model', [SwitchesStep, DelaysBaseStep, ComputesName, HasAlias, HasClosure, BuildsLate])
+def test_late_loss_is_not_stopped_however_the_model_reaches_it(entry_point, options, model):
+    assert entry_point(options(model, total_iter=5, perceptual_opt=combined(HUBER))) == 0
+
+
+@pytest.mark.parametrize(('model', 'code'), [(StartsLate, 1), (DeclaresStart, 1), (CallsInValidation, 0)])
+def test_run_that_never_calls_its_loss_fails_after_saving_and_validating(
+    entry_point, options, host_log, tmp_path, model, code
+):
+    opt, stock = options(model, perceptual_opt=HUBER), image_options(tmp_path)
+    opt['val'], opt['datasets']['val'] = stock['val'] | {'val_freq': 99}, stock['datasets']['val']
+    assert entry_point(opt) == code
+    assert any('allow: [unused_loss]' in line for line in host_log) == bool(code)
+    assert any('# psnr' in line for line in host_log)
+    assert (tmp_path / 'experiments/tiny/models/net_g_latest.pth').exists()
+
+
+@pytest.mark.parametrize(('model', 'code'), [(NeverCalls, 1), (EndsEarly, 0)])
+def test_resumed_run_is_stopped_only_if_no_code_refers_to_the_loss(entry_point, options, host_log, model, code):
+    assert entry_point(options(model, total_iter=1, perceptual_opt=LEARNED) | {'allow': ['unused_loss']}) == 0
     host_log.clear()
-    assert entry_point(options(NeverCalls, total_iter=5, perceptual_opt=LEARNED), '--auto_resume') == 0
-    assert len(reports(host_log)) == 2
+    assert entry_point(options(model, total_iter=5, perceptual_opt=LEARNED), '--auto_resume') == code
     assert not any('pointwise recipe' in line for line in host_log)
 
 
@@ -309,11 +394,16 @@ def test_phase_of_t_causes_no_warning(entry_point, clip_root, host_log, total_it
     assert sum('pointwise recipe' in line for line in host_log) == total_iter - 4
 
 
-def test_short_run_reports_a_host_model_that_ignores_t(entry_point, options, host_log):
-    opt = options(NeverCalls, total_iter=2, optim_t={'type': 'Adam', 'lr': 1e-4})
-    opt.update(model_type='DiscriminativeSpaceModel', host_model='NeverCalls', network_t={'type': 'LossNetT'})
-    assert entry_point(opt) == 0
-    assert sum('NeverCalls has not called its perceptual loss' in line for line in host_log) == 1
+@pytest.mark.parametrize(
+    ('host', 'total_iter', 'code', 'is_saved'),
+    [(NeverCalls, 9, 1, False), (NeverCalls, 2, 1, True), (SwitchesStep, 6, 0, True)],
+)
+def test_host_model_must_call_t(entry_point, options, host_log, tmp_path, host, total_iter, code, is_saved):
+    opt = options(host, total_iter=total_iter, init_t_iters=1, optim_t={'type': 'Adam', 'lr': 1e-4})
+    opt.update(model_type='DiscriminativeSpaceModel', host_model=host.__name__, network_t={'type': 'LossNetT'})
+    assert entry_point(opt) == code
+    assert sum(f'{host.__name__} has not called its perceptual loss' in line for line in host_log) == 1
+    assert (tmp_path / 'experiments/tiny/models/net_g_latest.pth').exists() == is_saved
 
 
 def test_discriminator_warm_up_causes_no_warning(entry_point, options, host_log):
@@ -327,7 +417,7 @@ def test_discriminator_warm_up_causes_no_warning(entry_point, options, host_log)
 @pytest.mark.parametrize(('model', 'count'), [(NeverCalls, 1), (NeverBuilds, 1), (StartsLate, 0)])
 def test_options_check_reports_unused_losses(options, tmp_path, capsys, model, count):
     file = write_options(options(model, total_iter=9, perceptual_opt=LEARNED), tmp_path / 'a.yml')
-    main(['options', 'check', str(file)])
+    assert main(['options', 'check', str(file)]) == count
     assert ''.join(capsys.readouterr()).count('train.perceptual_opt (LearnedPerceptualLoss) is not used') == count
 
 
@@ -356,29 +446,31 @@ main()
 
 @pytest.mark.extended
 @pytest.mark.parametrize('step', ['model.optimize_parameters(None, current_iter)', 'step(model, None, current_iter)'])
-def test_modified_loop_reports_unused_losses(options, tmp_path, python, step):
+def test_modified_loop_stops_at_an_unused_loss(options, tmp_path, python, step):
     (tmp_path / 'loop.py').write_text(LOOP.format(step=step))
     file = write_options(options(SRModel, total_iter=5, perceptual_opt=LEARNED), tmp_path / 'a.yml')
-    early, _, late = python('loop.py', '-opt', file, warm=False).partition('finished 4')
-    assert early.count('does call train.pixel_opt') == late.count('does call train.pixel_opt') == 1
+    output = python('loop.py', '-opt', file, warm=False, code=1)
+    assert (output.count('does call train.pixel_opt'), 'finished 4' in output) == (1, False)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize('module', ['basicsr.train', 'dlvr_plugin.train'])
-def test_two_ranks_report_an_unused_loss_once(options, tmp_path, python, module):
-    opt = options(NeverCalls, pixel_opt=combined(HUBER, LEARNED), perceptual_opt=LEARNED)
+@pytest.mark.parametrize(('model', 'code'), [(NeverCalls, 1), (StartsLate, 1), (CallsInRankOne, 0)])
+def test_two_ranks_decide_together(options, tmp_path, python, module, model, code):
+    opt = options(model, pixel_opt=combined(HUBER, LEARNED), perceptual_opt=HUBER)
     opt.update(imports=['own_model.py'], dist_params={'backend': 'gloo'})
     opt['datasets']['train']['batch_size_per_gpu'] = 1
     imports = 'from basicsr.models.sr_model import SRModel\nfrom basicsr.utils.registry import MODEL_REGISTRY\n'
-    (tmp_path / 'own_model.py').write_text(f'{imports}@MODEL_REGISTRY.register()\n{inspect.getsource(NeverCalls)}')
+    classes = (f'@MODEL_REGISTRY.register()\n{inspect.getsource(each)}' for each in dict.fromkeys((NeverCalls, model)))
+    (tmp_path / 'own_model.py').write_text(imports + ''.join(classes))
     with socket.create_server(('127.0.0.1', 0)) as server:
         port = server.getsockname()[1]
     launcher = ('-m', 'torch.distributed.run', '--nproc_per_node=2', '--master_addr=127.0.0.1', f'--master_port={port}')
     script = ('-m', module, '-opt', write_options(opt, tmp_path / 'a.yml'), '--launcher', 'pytorch')
-    output = python(*launcher, *script, warm=False, DLVR_ROOT=str(tmp_path))
-    assert output.count('train.perceptual_opt (LearnedPerceptualLoss) is not used') == 2
+    output = python(*launcher, *script, warm=False, code=code, DLVR_ROOT=str(tmp_path))
+    assert ('(HuberLoss) is not used' in output) == bool(code)
     assert output.count('pointwise recipe') == output.count('train.pixel_opt.losses[1] uses') == 1
-    assert sorted(steps_of_t(tmp_path, 4)) == [0, 4]
+    assert (tmp_path / 'experiments/tiny/models/net_g_latest.pth').exists() == (model is not NeverCalls)
 
 
 def test_option_of_another_model_is_only_a_warning_for_a_custom_model(options, pipeline, host_log):
