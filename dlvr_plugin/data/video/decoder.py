@@ -16,7 +16,7 @@ from av.video.stream import VideoStream
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import open_regular
 from dlvr_plugin.data.video.field_filters import Timed, run_filter
-from dlvr_plugin.data.video.probe import announced_frames, announced_rate, no_frame, open_video
+from dlvr_plugin.data.video.probe import announced_frames, announced_rate, decoder_of, no_frame, open_video
 from dlvr_plugin.data.video.reading import FieldOrder
 from dlvr_plugin.data.video.timestamps import FrameTimes, GivenTimes, can_seek, is_joinable, last_duration, read_packets
 
@@ -231,7 +231,7 @@ def _decode_from(
     packets, times = read_packets(container, stream)
     if start is None or not can_seek(container, stream, times, nearby=nearby):
         done.is_whole = True
-        yield from _decode(packets, times, done)
+        yield from _decode(stream, packets, times, done)
         return
     assert stream.time_base is not None
     done.is_whole = False
@@ -240,7 +240,7 @@ def _decode_from(
             container.seek(start - int(run_up / stream.time_base), stream=stream)
         except av.FFmpegError:
             break
-        frames = _decode(container.demux(stream), GivenTimes(), done)
+        frames = _decode(stream, container.demux(stream), GivenTimes(), done)
         first = next(frames, None)
         if first is not None and first[1] < start:
             yield first
@@ -250,7 +250,10 @@ def _decode_from(
         yield from _decode_from(path, again, same, None, done, nearby=nearby)
 
 
-def _decode(packets: Iterator[Packet], times: FrameTimes, done: Progress) -> Iterator[tuple[VideoFrame, int]]:
+def _decode(
+    stream: VideoStream, packets: Iterator[Packet], times: FrameTimes, done: Progress
+) -> Iterator[tuple[VideoFrame, int]]:
+    decoder = decoder_of(stream)
     done.num_read, done.num_early, done.last, done.is_torn = 0, 0, None, False
     done.damaged.clear()
     first: int | None = None
@@ -265,7 +268,7 @@ def _decode(packets: Iterator[Packet], times: FrameTimes, done: Progress) -> Ite
             done.num_early += int(packet.pts < first)
         done.is_torn = packet.is_corrupt or (done.is_torn and not packet.size)
         try:
-            frames = packet.decode()
+            frames = decoder.decode(packet)
         except av.FFmpegError:
             if done.last is not None:  # a recording can start with frames whose reference frames are missing
                 done.damaged.append(done.last if packet.pts is None else packet.pts)
@@ -284,13 +287,17 @@ def _progressive(
     """Yield the frames, and raise DataError at the first interlaced one."""
     for frame, pts in frames:
         if frame.interlaced_frame:
-            raise DataError(
-                f'{path} is interlaced: the frame at {seconds(stream, pts)} is flagged as two fields. Pass '
-                '--double-rate (one frame per field), --deinterlace (same frame rate), --inverse-telecine (film on '
-                'NTSC DVDs), or --field-order progressive if moving edges show no combing. For a dataset in an option '
-                'file, convert the video with dlvr data prepare and one of these flags.'
-            )
+            raise interlaced_error(path, f'the frame at {seconds(stream, pts)} is flagged as two fields')
         yield frame, pts
+
+
+def interlaced_error(path: Path, evidence: str) -> DataError:
+    """Create the exception to raise for interlaced video that would be read as whole frames."""
+    return DataError(
+        f'{path} is interlaced: {evidence}. Pass --double-rate (one frame per field), --deinterlace (same frame rate), '
+        '--inverse-telecine (film on NTSC DVDs), or --field-order progressive if moving edges show no combing. For a '
+        'dataset in an option file, convert the video with dlvr data prepare and one of these flags.'
+    )
 
 
 def _deinterlace(

@@ -56,8 +56,8 @@ def match_fields(frames: Iterable[Timed], order: FieldOrder | None) -> Iterator[
 def _weave_like(woven: VideoFrame, candidates: Sequence[tuple[VideoFrame, VideoFrame]]) -> VideoFrame:
     """Repeat a match of 8-bit copies on the original frames, to preserve their bit depth and color format."""
     first = candidates[0][0].format
-    name = 'gbrp' if first.name == 'pal8' or (first.is_rgb and first.components[0].bits <= 8) else first.name
-    result = VideoFrame(woven.width, woven.height, name)  # gbrp avoids palettes and bottom-up rows
+    name = 'gbrap' if first.name == 'pal8' or (first.is_rgb and first.components[0].bits <= 8) else first.name
+    result = VideoFrame(woven.width, woven.height, name)  # gbrap avoids palettes and bottom-up rows
     luma = _rows(woven.planes[0])[:, : woven.width]
     for rows in (slice(0, None, 2), slice(1, None, 2)):
         frame, _ = min(

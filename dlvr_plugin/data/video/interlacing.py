@@ -116,7 +116,7 @@ def _decode_some(info: VideoInfo, start: int | None, count: int, *, nearby: bool
     frames: list[tuple[VideoFrame, int]] = []
     with suppress(DataError), closing(decode_video(info.path, start=start, keep_fields=True, nearby=nearby)) as decoded:
         frames.extend(islice(decoded, count))
-    return [(frame, pts) for frame, pts in frames if (frame.height, frame.width) == info.size]
+    return [(frame, pts) for frame, pts in frames if (frame.height, frame.width) == info.coded_size]
 
 
 def luma_of(frame: VideoFrame | np.ndarray) -> np.ndarray:

@@ -13,16 +13,18 @@ from typing import Any
 import av
 import av.logging
 import numpy as np
+from av.codec.context import Flags
 from av.container import InputContainer
 from av.packet import Packet
 from av.sidedata.sidedata import Type as SideDataType
+from av.video.codeccontext import VideoCodecContext
 from av.video.frame import VideoFrame
 from av.video.stream import VideoStream
 
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import check_regular
-from dlvr_plugin.data.video.color import LUMA_WEIGHTS, find_chroma_location
+from dlvr_plugin.data.video.color import LUMA_WEIGHTS, find_chroma_location, may_be_transparent, opacity_of
 from dlvr_plugin.data.video.timestamps import FrameTimes, can_seek, read_packets
 
 _HD_LINES = 720
@@ -48,6 +50,8 @@ _HDR_TRANSFERS = ('smpte2084', 'arib-std-b67')
 _UNSPECIFIED = 2  # as a matrix, transfer or primaries
 _LIMITED_RANGE, _FULL_RANGE = 1, 2
 _IDENTITY = (65536, 0, 0, 0, 65536, 0, 0, 0, 1 << 30)
+_NO_CROP = (0, 0, 0, 0)
+_ALPHA_DECODERS = {'vp8': 'libvpx', 'vp9': 'libvpx-vp9'}
 _DEEPEST = 16
 _PQ_PEAK = 10_000  # cd/m2
 
@@ -63,7 +67,7 @@ class VideoInfo:
     """The metadata of a video stream. Properties that the file does not specify are filled in with defaults."""
 
     path: Path
-    size: tuple[int, int]  # the coded height and width, before rotation
+    size: tuple[int, int]  # the visible height and width, before rotation
     time_base: Fraction  # seconds per tick, the unit of timestamps
     start: int  # the timestamp of the first frame in ticks
     frame_rate: Fraction | None  # the average frames per second, None if unknown
@@ -78,9 +82,16 @@ class VideoInfo:
     chroma_location: str  # the chroma siting: 'left', 'center', 'topleft', 'top', 'bottomleft' or 'bottom'
     sample_aspect_ratio: Fraction  # the displayed width of a pixel divided by its height; 0 if unknown
     display_matrix: tuple[int, ...] | None  # FFmpeg's 3x3 display transformation; None for the identity
-    has_alpha: bool = False  # whether the video has an alpha channel, which is ignored during reading
+    crop: tuple[int, ...] = _NO_CROP  # the pixels that the container hides on the left, right, top and bottom
+    has_alpha: bool = False  # whether the video has an alpha channel, or may have one
     can_seek: bool = True  # whether exact seeking is possible; otherwise, decoding always starts from the beginning
     peak_luminance: float = 0  # cd/m2 according to the HDR10 metadata, 0 if there is none
+
+    @property
+    def coded_size(self) -> tuple[int, int]:
+        """The height and width of the decoded frames, including the edges that the container hides."""
+        left, right, top, bottom = self.crop
+        return self.size[0] + top + bottom, self.size[1] + left + right
 
     @property
     def is_hdr(self) -> bool:
@@ -129,10 +140,14 @@ def probe_video(path: str | Path, *, untagged: str | None = None) -> VideoInfo:
     """
     with open_video(path) as (container, stream):
         stream.thread_type = 'SLICE'  # one frame is enough
+        crop = _read_crop(container, stream)
         packets, times = read_packets(container, stream)
         frame, start = _first_frame(Path(path), packets, times)
         info = _describe(Path(path), container, stream, frame, start, untagged)
-        return replace(info, can_seek=can_seek(container, stream, times))
+        size = frame.height - crop[2] - crop[3], frame.width - crop[0] - crop[1]
+        if min(size) < 1:
+            raise DataError(f'{path} is corrupt: the crop in its container hides the whole frame.')
+        return replace(info, size=size, crop=crop, can_seek=can_seek(container, stream, times))
 
 
 @contextmanager
@@ -162,6 +177,8 @@ def open_video(path: str | Path) -> Iterator[tuple[InputContainer, VideoStream]]
         # while it frees the decoder and waits for that thread.
         av.logging.set_level(None)
         stream.thread_type = 'AUTO'
+        # Otherwise, the decoder shows hidden columns on the left, to keep the rows aligned in memory.
+        stream.codec_context.flags |= Flags.unaligned
         yield container, stream
 
 
@@ -180,12 +197,19 @@ def ffmpeg_log_level(level: int) -> Iterator[None]:
         av.logging.set_level(previous)
 
 
-def read_crop(path: Path) -> tuple[int, ...] | None:
-    """Return the pixels that the container hides on the left, right, top and bottom, or None if it hides none."""
-    with open_video(path) as (container, _), ffmpeg_log_level(av.logging.INFO):  # PyAV only exposes it in this text
+def _read_crop(container: InputContainer, stream: VideoStream) -> tuple[int, ...]:
+    """Return Matroska's pixel crop or the clean aperture of MP4 and MOV. PyAV exposes them only in a description."""
+    with ffmpeg_log_level(av.logging.INFO):
         text = container.dumps_format()  # type: ignore[attr-defined]
-    found = re.search(r'Frame [Cc]ropping: (\d+)/(\d+)/(\d+)/(\d+)', text)
-    return tuple(map(int, found.groups())) if found and any(map(int, found.groups())) else None
+    section = rf'^ +Stream #\d+:{stream.index}\b.*\n(?:(?! +Stream #).*\n)*?'
+    found = re.search(section + r' +Frame [Cc]ropping: (\d+)/(\d+)/(\d+)/(\d+)', text, re.MULTILINE)
+    return tuple(map(int, found.groups())) if found else _NO_CROP
+
+
+def decoder_of(stream: VideoStream) -> VideoCodecContext:
+    """Return a decoder for a stream. FFmpeg's own decoders for VP8 and VP9 ignore the alpha channel."""
+    name = _ALPHA_DECODERS.get(stream.codec_context.codec.canonical_name) if _has_separate_alpha(stream) else None
+    return stream.codec_context if name is None else av.Codec(name, 'r').create('video')
 
 
 def announced_frames(container: InputContainer, stream: VideoStream) -> int:
@@ -294,12 +318,14 @@ def _is_full_range(stream: VideoStream, frame: VideoFrame) -> bool:
     return (frame.color_range or stream.color_range) == _FULL_RANGE
 
 
+def _has_separate_alpha(stream: VideoStream) -> bool:
+    return any((key.lower(), value) == ('alpha_mode', '1') for key, value in stream.metadata.items())
+
+
 def _has_alpha(stream: VideoStream, frame: VideoFrame) -> bool:
-    if stream.metadata.get('alpha_mode') == '1':  # VP8 and VP9 store alpha separately from the decoded frame
-        return True
-    if frame.format.name == 'bgra' and stream.codec_context.codec.canonical_name == 'gif':  # GIFs always decode to BGRA
-        return bool((frame.to_ndarray()[..., 3] < 255).any())
-    return any(component.is_alpha for component in frame.format.components)
+    if stream.container.format.name == 'avi' and (opacity := opacity_of(frame)) is not None and not opacity.any():
+        return False  # screen recorders fill the fourth byte of a pixel with zeros
+    return _has_separate_alpha(stream) or may_be_transparent(frame)
 
 
 def _is_center_explicit(codec: str, pixel_format: str) -> bool:

@@ -12,7 +12,7 @@ import numpy as np
 from av.video.frame import VideoFrame
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.data.video.color import FrameDecoder
+from dlvr_plugin.data.video.color import FrameDecoder, opacity_of
 from dlvr_plugin.data.video.decoder import ALLOW_CUT, OnCut, decode_video
 from dlvr_plugin.data.video.fields import FieldConversion
 from dlvr_plugin.data.video.probe import VideoInfo, announced_rate, open_video, probe_video
@@ -52,6 +52,8 @@ def read_frames(
 ) -> Iterator[DecodedFrame]:
     """Decode a video file into RGB frames with strictly increasing timestamps.
 
+    The frames show what a player shows: the container's crop is applied, and transparent areas are black.
+
     ``start`` is the timestamp of the first frame, in time base units. ``num_bits`` is the output bit depth (8 or 16),
     and defaults to the smallest depth that preserves the source's precision. Pass the result of ``probe_video`` as
     ``info`` to avoid probing the file again. With ``conversion``, all timestamps are in the time base of
@@ -88,15 +90,21 @@ def read_frames(
     else:
         frames = conversion.frames(decode, start, order=field_order, on_loss=on_loss)
         time_base = conversion.info.time_base
+    left, _, top, _ = info.crop
+    visible = slice(top, top + info.size[0]), slice(left, left + info.size[1])
     with closing(frames):
         for frame, pts in frames:
-            yield DecodedFrame(convert(frame), pts, frame.duration or 0, time_base)
+            rgb = convert(frame)
+            if info.has_alpha and (opacity := opacity_of(frame)) is not None:
+                rgb = np.rint(rgb * opacity).astype(rgb.dtype)
+            yield DecodedFrame(np.ascontiguousarray(rgb[visible]), pts, frame.duration or 0, time_base)
 
 
 def _check_size(info: VideoInfo, frame: VideoFrame, pts: int) -> None:
-    if (frame.height, frame.width) != info.size:
+    height, width = info.coded_size
+    if (frame.height, frame.width) != (height, width):
         raise DataError(
-            f'{info.path}: the frame size changes from {info.size[1]}x{info.size[0]} to '
+            f'{info.path}: the frame size changes from {width}x{height} to '
             f'{frame.width}x{frame.height} at {float(pts * info.time_base):.3f} s. Resize the video to a '
             f'constant size first: ffmpeg -i VIDEO -vf scale={info.size[1]}:{info.size[0]} -c:v libx264 '
             '-crf 12 -c:a copy NEW_VIDEO.mkv.'

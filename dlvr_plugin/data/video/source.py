@@ -16,15 +16,23 @@ from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import FieldMode
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import hash_file
-from dlvr_plugin.data.video.color import ToneMapper
-from dlvr_plugin.data.video.decoder import OnCut
+from dlvr_plugin.data.video.color import ToneMapper, opacity_of
+from dlvr_plugin.data.video.decoder import OnCut, interlaced_error
 from dlvr_plugin.data.video.fields import looks_telecined, plan_conversion
-from dlvr_plugin.data.video.interlacing import Interlacing, contradicting_order, find_interlacing, luma_of, order_of
-from dlvr_plugin.data.video.probe import VideoInfo, probe_video, read_crop
+from dlvr_plugin.data.video.interlacing import (
+    Interlacing,
+    contradicting_order,
+    find_interlacing,
+    luma_of,
+    order_of,
+    sample_frames,
+)
+from dlvr_plugin.data.video.probe import VideoInfo, probe_video
 from dlvr_plugin.data.video.reader import DecodedFrame, count_decodable_frames, read_frame_rate, read_frames, upright
 from dlvr_plugin.data.video.reading import FieldOrder, VideoReading
 
 _COMBED_FRAMES = 8  # consecutive frames with the same field order that reveal an interlaced part
+_ALPHA_PLACES = (0.0, 0.25, 0.5, 0.75)  # the positions at which a video with an alpha channel is examined
 
 
 class TimedImage(NamedTuple):
@@ -54,6 +62,28 @@ class FrameSource:
             DataError: A frame is missing, is corrupt, or differs in size from the first frame.
         """
         raise NotImplementedError
+
+    @property
+    def bit_depth(self) -> int:
+        """The bits per channel of the input."""
+        raise NotImplementedError
+
+    @property
+    def is_transparent(self) -> bool:
+        """Whether the input has transparent pixels."""
+        raise NotImplementedError
+
+    @property
+    def hides_pixels(self) -> bool:
+        """Whether the input stores pixels that a viewer does not show."""
+        return (self.info is not None and any(self.info.crop)) or self.is_transparent
+
+    def opacity(self, pts: int) -> np.ndarray | None:
+        """Return the opacity (h, w, 1) that the result of a frame must get, or None if the frame is opaque as read."""
+        return None
+
+    def check_fields(self) -> None:
+        """Raise DataError if the container marks the frames as interlaced, but they would be read as whole frames."""
 
     def log_warnings(self) -> None:
         """Log warnings about input properties that reduce the output quality."""
@@ -136,6 +166,17 @@ class VideoSource(FrameSource):
         """The declared frames per second after any conversion, or 0 if unknown."""
         return float(self._conversion.info.frame_rate or 0) if self._conversion else read_frame_rate(self.path)
 
+    @property
+    def bit_depth(self) -> int:
+        """The bits per channel of the video stream."""
+        return self._probed.bit_depth
+
+    @cached_property
+    def is_transparent(self) -> bool:
+        """Whether sampled frames have transparent pixels. Many videos have an alpha channel that is opaque."""
+        samples = sample_frames(self._probed, _ALPHA_PLACES, 4, nearby=True) if self._probed.has_alpha else ()
+        return any(opacity_of(frame) is not None for sample in samples for frame, _ in sample)
+
     @cached_property
     def _interlacing(self) -> Interlacing:
         return find_interlacing(self._probed, nearby=self.field_mode is not None)
@@ -161,13 +202,13 @@ class VideoSource(FrameSource):
         evidence, order = self._interlacing
         is_needed = self._deinterlace or evidence == 'frame flags'
         if is_needed and self._contradiction == 'progressive' and self.field_mode != 'telecine':
-            get_logger().warning(
+            get_logger().info(
                 f'{self.path} is flagged as interlaced, but its motion shows no combing, so the frames are not '
                 'deinterlaced. To override this, use --deinterlace or --double-rate with --field-order tff or bff.'
             )
             return 'progressive'
         if self._deinterlace and self._contradiction in ('tff', 'bff'):
-            get_logger().warning(
+            get_logger().info(
                 f'{self.path}: the motion contradicts the flagged field order, so the detected order '
                 f'({self._contradiction}) is used. Use --field-order to override it.'
             )
@@ -182,20 +223,22 @@ class VideoSource(FrameSource):
             )
         return self.flagged_order
 
+    def check_fields(self) -> None:
+        """Reject video that only its container marks as interlaced. Flagged frames are rejected when they are read."""
+        if self._deinterlace or self._given_order is not None:
+            return
+        if self._interlacing.evidence == 'container' and self._contradiction != 'progressive':
+            raise interlaced_error(self.path, 'its container specifies a field order')
+
     def log_warnings(self) -> None:
-        """Warn if the video has an alpha channel or a crop, or looks interlaced or telecined but is not treated so."""
+        """Warn if the video is HDR or transparent, or looks interlaced or telecined but is not treated so."""
         if self._probed.is_hdr and self._map is None:
             get_logger().warning(
-                f'{self.path} is an HDR video ({self._probed.transfer}). Its code values are used unchanged, so its '
-                'frames look washed out. To convert it to SDR, use dlvr evaluate or dlvr data prepare --tonemap.'
+                f'{self.path} is an HDR video ({self._probed.transfer}), whose code values are used unchanged. To '
+                'convert it to SDR, use dlvr evaluate --tonemap or dlvr data prepare.'
             )
-        if self._probed.has_alpha:
-            get_logger().warning(f'{self.path} has an alpha channel, which is discarded. The frames are opaque.')
-        if crop := read_crop(self.path):
-            get_logger().warning(
-                f'{self.path} hides {"/".join(map(str, crop))} pixels (left/right/top/bottom) with a crop in its '
-                'container. The whole frame is used, including those edges.'
-            )
+        if self.is_transparent:
+            get_logger().warning(f'{self.path} has an alpha channel. Its transparent areas become black.')
         if self.field_mode == 'telecine' or self._given_order == 'progressive':
             return
         evidence, order = self._interlacing
@@ -204,7 +247,7 @@ class VideoSource(FrameSource):
             get_logger().warning(
                 f'{self.path} appears to be telecined film. Use --inverse-telecine to recover the original frames.'
             )
-        elif not self._deinterlace and evidence in ('container', 'combing') and self._contradiction != 'progressive':
+        elif not self._deinterlace and evidence == 'combing':
             get_logger().warning(
                 f'{self.path} appears to be interlaced. To remove the combing artifacts, add --double-rate (one '
                 'frame per field) or --deinterlace (same frame rate).'
@@ -298,6 +341,7 @@ def open_source(path: Path, reading: VideoReading | None) -> VideoSource:
     Unless ``reading`` selects tone mapping, HDR video is read unchanged, with a warning.
     """
     source = VideoSource(path, **asdict(reading or VideoReading()), allow_hdr=True)
+    source.check_fields()
     source.log_warnings()
     _ = source.field_order  # logs a correction of the interlace flags
     return source

@@ -210,21 +210,23 @@ def test_interlaced_video_is_rejected_unless_deinterlaced(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ('name', 'opacity', 'codec', 'has_alpha'),
+    ('name', 'opacity', 'codec', 'is_transparent'),
     [
-        ('a.mov', 1, ('qtrle', 'argb'), True),
+        ('a.mov', 0.5, ('qtrle', 'argb'), True),
+        ('a.mov', 1, ('qtrle', 'argb'), False),
+        ('a.avi', 0, ('rawvideo', 'bgra'), False),
         ('a.mov', 1, ('qtrle', 'rgb24'), False),
         ('a.webm', 0.5, ('libvpx-vp9', 'yuva420p'), True),
         ('a.gif', 0, ('gif', 'bgra'), True),
         ('a.gif', 1, ('gif', 'bgra'), False),
     ],
 )
-def test_alpha_channel_is_detected(tmp_path, name, opacity, codec, has_alpha):
+def test_transparency_is_detected(tmp_path, name, opacity, codec, is_transparent):
     source = f'color=red@{opacity}:s=32x32:d=0.1,format=rgba'
     more = ('-vf', 'split[a][b];[a]palettegen=reserve_transparent=1[p];[b][p]paletteuse') if codec[0] == 'gif' else ()
     pixel_format = () if codec[0] == 'gif' else ('-pix_fmt', codec[1])
     ffmpeg('-f', 'lavfi', '-i', source, *more, '-c:v', codec[0], *pixel_format, str(tmp_path / name))
-    assert probe_video(tmp_path / name).has_alpha == has_alpha
+    assert VideoSource(tmp_path / name).is_transparent == is_transparent
 
 
 def test_playlist_files_are_rejected(tmp_path):

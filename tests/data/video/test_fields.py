@@ -237,10 +237,12 @@ def test_short_video_is_examined_beyond_its_title(tmp_path: Path, name: str, tit
         ('a.mkv', 'bff', (*LOSSLESS, '-vf', 'setfield=tff')),
     ],
 )
-def test_wrong_field_order_is_corrected(tmp_path: Path, warning: Mock, name: str, order: str, options: Any) -> None:
+def test_wrong_field_order_is_corrected(
+    tmp_path: Path, host_log: list[str], name: str, order: str, options: Any
+) -> None:
     source = VideoSource(write(tmp_path / name, weave(FILM, order), '25', *options), field_mode='double')
     assert originals_of(list(source.read())) == list(range(48))
-    assert f'({order})' in warning.call_args.args[0]
+    assert f'({order})' in host_log[-1]
 
 
 @pytest.mark.parametrize(('hold', 'skipped'), [(2, 0), (2, 2), (2, 3), (3, 0), (3, 1), (3, 3), (4, 1)])
