@@ -82,7 +82,7 @@ def run(args: argparse.Namespace) -> None:
 
     from dlvr_plugin.core.filesystem.files import make_folder
     from dlvr_plugin.core.filesystem.outputs import check_output
-    from dlvr_plugin.tools.conversion.weight_files import is_exported_weights
+    from dlvr_plugin.tools.conversion.weight_files import is_exported_weights, without_folders
     from dlvr_plugin.weights.checkpoint import description_in, key_to_restore_with, read_checkpoint, weights_in
     from dlvr_plugin.weights.foreign_names import PARAM_KEYS, from_mmagic, is_whole_model
     from dlvr_plugin.weights.model_zoo import is_onnx, reject_onnx
@@ -119,7 +119,8 @@ def run(args: argparse.Namespace) -> None:
         weights = {name: value.half() if value.dtype == torch.float32 else value for name, value in weights.items()}
     metadata = {'format': 'pt', 'source': args.checkpoint.name, 'param_key': key or ''}
     make_folder(target.parent)
-    kind = _write(target, weights, metadata, description_in(content, args.checkpoint), by_name=not args.safetensors)
+    description = without_folders(description_in(content, args.checkpoint))
+    kind = _write(target, weights, metadata, description, by_name=not args.safetensors)
     count = sum(value.numel() for value in weights.values())
     sys.stdout.write(f'{target}: {len(weights)} tensors, {count:,d} values{of_key}. Format: {kind}.\n')
 

@@ -9,7 +9,7 @@ from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.filesystem.outputs import check_output
-from dlvr_plugin.tools.conversion.weight_files import is_exported_weights
+from dlvr_plugin.tools.conversion.weight_files import is_exported_weights, without_folders
 from dlvr_plugin.tools.engine.model_files import load_model
 from dlvr_plugin.tools.engine.onnx_export import (
     OnnxStep,
@@ -45,6 +45,7 @@ def run(args: argparse.Namespace) -> None:
     if args.size:
         check_size(step.spec, args.size)
     layouts = find_layouts(step, sizes)
+    loaded = loaded._replace(description=without_folders(loaded.description))
     facts = {**metadata_of(step, loaded, layouts), 'source': args.checkpoint.name}
     content = with_metadata(build_graph(step, args.size), facts)
     difference = check_graph(step, content, sizes)

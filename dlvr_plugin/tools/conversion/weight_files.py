@@ -1,6 +1,7 @@
 """Blends two checkpoints, and recognizes exported weights."""
 
-from pathlib import Path
+from pathlib import Path, PureWindowsPath
+from typing import Any
 
 import torch
 from safetensors import SafetensorError, safe_open
@@ -22,8 +23,27 @@ PYTORCH_SUFFIXES = ('.pth', '.pt', '.ckpt')
 EXPORT = 'export'  # the key that distinguishes an exported PyTorch file from other checkpoints
 
 
-def blend(first_path: Path, second_path: Path, share: float) -> bytes:
+def without_folders(value: Any, key: object = '') -> Any:
+    """Remove the absolute paths from a network description, because they name the user and the machine's folders.
+
+    An option that ends in ``_path`` becomes None, because the checkpoint contains that subnetwork's weights.
+
+    >>> without_folders({'network': {'spynet_path': '/home/me/spynet.pth', 'path': '/home/me/net.pth', 'act': 'relu'}})
+    {'network': {'spynet_path': None, 'path': 'net.pth', 'act': 'relu'}}
+    """
+    if isinstance(value, dict):
+        return {name: without_folders(each, name) for name, each in value.items()}
+    if isinstance(value, list | tuple):
+        return [without_folders(each) for each in value]
+    if isinstance(value, str) and (path := PureWindowsPath(value)).root and path.name:  # also parses POSIX paths
+        return None if str(key).endswith('_path') else path.name
+    return value
+
+
+def blend(first_path: Path, second_path: Path, share: float, *, keeps_folders: bool = False) -> bytes:
     """Interpolate between two checkpoints of the same architecture and return the serialized result.
+
+    ``keeps_folders`` leaves the absolute paths in the description, for a file that does not leave this machine.
 
     Raises:
         CheckpointError: A checkpoint cannot be read, or the architectures differ.
@@ -45,6 +65,7 @@ def blend(first_path: Path, second_path: Path, share: float) -> bytes:
             dtype = torch.promote_types(first[name].dtype, own.dtype)  # an export may be in half precision
             blended[name] = torch.lerp(first[name].to(dtype), own.to(dtype), share)
     descriptions = [found for path, each in contents if (found := description_in(each, path))]
+    descriptions = descriptions if keeps_folders else without_folders(descriptions)
     return checkpoint_bytes({'params': blended, **({DESCRIPTION: descriptions[-1]} if descriptions else {})})
 
 
