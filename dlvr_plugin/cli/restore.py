@@ -198,8 +198,8 @@ def _add_output(group: argparse._ArgumentGroup) -> None:
     group.add_argument(
         '--force',
         action='store_true',
-        help='overwrite unchanged outputs of dlvr restore, and rename edited ones to NAME_kept; other files '
-        'are never replaced',
+        help='overwrite unchanged outputs of dlvr restore, and move edited ones and surplus frames to NAME_kept; other '
+        'files are never replaced',
     )
     group.add_argument(
         '--size',
@@ -229,7 +229,10 @@ def _add_output(group: argparse._ArgumentGroup) -> None:
         help=f'comma-separated stream types to omit from the output video: {", ".join(KINDS)}',
     )
     group.add_argument(
-        '--bits', type=int, choices=(8, 16), default=8, help='bit depth of the output PNG frames (default: 8)'
+        '--bits',
+        type=int,
+        choices=(8, 16),
+        help='bit depth of the output PNG frames (default: 16 if the input has more than 8 bits, otherwise 8)',
     )
 
 

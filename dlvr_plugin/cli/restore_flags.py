@@ -52,6 +52,7 @@ def read_request(args: argparse.Namespace) -> RestoreRequest:
         imports=args.imports,
         blend=args.blend,
         options=options,
+        has_default_bits=args.bits is None,
         out=args.out,
         write=args.write,
         force=args.force,
@@ -98,7 +99,7 @@ def read_options(args: argparse.Namespace) -> RestoreOptions:
         scene_threshold=args.scene_threshold,
         outscale=args.outscale,
         target_size=_target_size(args),
-        frame_bits=args.bits,
+        frame_bits=args.bits or 8,
         segment_frames=args.segment,
         video=VideoOptions(codec=args.codec, quality=_quality(args.quality), pixel_format=args.pixel_format),
     )
@@ -210,7 +211,7 @@ def check_effects(
             f'--fps {args.fps} has no effect, because it only applies when a folder of frames is encoded as a video. '
             'Video inputs keep their timestamps. Remove --fps, or use -o NAME.mp4 to encode a folder of frames.'
         )
-    for names, reason in _unused(jobs, spec):
+    for names, reason in _unused(jobs, spec, args.bits):
         reject_unused(args, names, reason)
     if args.steady is None and spec is not None and spec.takes == 'frame' and any(map(_may_flicker, jobs)):
         get_logger().info('This model restores each frame separately, which can flicker. --steady reduces that.')
@@ -228,13 +229,14 @@ def _takes_frame_rate(job: VideoRestoration, frame_rate: Fraction, args: argpars
     return job.targets.video is not None or has_times or args.preview is not None
 
 
-def _unused(jobs: Sequence[VideoRestoration], spec: NetworkSpec | None) -> Iterator[tuple[str, str]]:
+def _unused(jobs: Sequence[VideoRestoration], spec: NetworkSpec | None, bits: int | None) -> Iterator[tuple[str, str]]:
     """Yield the flags that all restoration jobs would ignore, as ``(space-separated names, reason)`` tuples."""
     if all(job.source.info is None for job in jobs):
         yield f'{VIDEO_FLAGS} allow_cut_videos', 'no input is a video file'
     if all(job.targets.video is None for job in jobs):
         yield 'codec quality pixel_format without', 'no video is written (see --write)'
-    if all(job.targets.frames is None for job in jobs):
+    is_met = bits == 8 and all(job.source.bit_depth <= 8 for job in jobs)
+    if all(job.targets.frames is None for job in jobs) and not is_met:
         yield 'bits', 'no PNG frames are written (use --pixel-format to set the bit depth of a video)'
     if all(job.source.is_picture for job in jobs):
         yield 'steady_strength', 'all inputs are single images'

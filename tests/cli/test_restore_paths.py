@@ -5,6 +5,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
+import cv2
 import pytest
 
 from dlvr_plugin.cli.main import main
@@ -72,13 +73,20 @@ def test_error_does_not_suggest_force_for_non_dlvr_file(restore, host_log):
 
 
 @pytest.mark.parametrize('words', ['Videos/clip --end 1', 'Videos/holiday.mp4'])
-def test_force_keeps_and_reports_frames_that_the_job_does_not_write(restore, host_log, words):
+def test_force_moves_frames_that_the_job_does_not_write(restore, words):
     assert restore('Videos/clip -o out') == 0
     shutil.copy('out/f0.png', 'out/poster.png')
-    before = {name: content for name, content in files().items() if name != 'out/f0.png'}
+    Path('out/notes1.txt').write_text('mine')
+    with Path('out/f1.png').open('ab') as edited:
+        edited.write(b'retouched')
+    before = {path.name: path.read_bytes() for path in Path('out').iterdir()}
     assert restore(f'{words} -o out --outscale 2 --force') == 0
-    assert before.items() <= files().items()
-    assert 'earlier run' in host_log[-1]
+    for name in ('poster.png', 'notes1.txt'):
+        assert Path('out', name).read_bytes() == before.pop(name)
+    if 'clip' in words:
+        del before['f0.png']
+    assert {path.name: path.read_bytes() for path in Path('out_kept').iterdir()} == before
+    assert len({cv2.imread(str(path)).shape for path in Path('out').glob('*[0-9].png')}) == 1
 
 
 @pytest.mark.parametrize('name', ['out.mp4', 'out.mov', 'out.mkv'])

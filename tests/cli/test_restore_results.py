@@ -188,18 +188,9 @@ def test_anamorphic_preview_has_the_displayed_shape_and_frames_cause_a_warning(r
     for words, name, size in (('', 'x4', (120, 324)), ('--height 60p', '60p', (60, 162))):
         assert restore(f'wide.mp4 --preview 1 {words}') == 0
         assert {cv2.imread(f'wide_{name}_preview/{each}_1.png').shape[:2] for each in ('before', 'after')} == {size}
-    for words, is_warned in (('-o square --height 60 --bits 16', False), ('-o stretched', True)):
+    for words, is_warned in (('-o square --height 60', False), ('-o stretched', True)):
         assert restore(f'wide.mp4 {words}') == 0
-        assert [any(flag in line for line in host_log) for flag in ('Use --height', '--bits 16')] == [is_warned] * 2
-
-
-def test_crop_in_the_container_is_reported(restore, host_log):
-    ffmpeg('-i', 'film.mp4', '-c', 'copy', '-write_crc32', '0', '-aspect', '2', 'film.mkv')
-    content = Path('film.mkv').read_bytes()
-    place = content.index(b'\x54\xba\x81', content.index(b'V_MPEG4'))  # DisplayHeight becomes PixelCropBottom
-    Path('film.mkv').write_bytes(content[:place] + b'\x54\xaa\x81\x06' + content[place + 4 :])
-    assert restore('film.mkv') == 0
-    assert any('0/0/0/6' in line for line in host_log)
+        assert any('Use --height' in line for line in host_log) == is_warned
 
 
 @pytest.mark.parametrize('name', ['out.mkv', 'out.mp4'])

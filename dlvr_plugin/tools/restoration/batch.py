@@ -4,7 +4,7 @@ import errno
 import os
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -31,7 +31,7 @@ from dlvr_plugin.tools.restoration.job import (
     parameters_of,
     suited_model,
 )
-from dlvr_plugin.tools.restoration.journal import RestoreJournal
+from dlvr_plugin.tools.restoration.journal import RestoreJournal, differing, find_work
 from dlvr_plugin.tools.restoration.output import WRITABLE, Targets, choose_container
 from dlvr_plugin.tools.restoration.output_checks import check_targets, earlier_frames, mark_of
 from dlvr_plugin.tools.restoration.pipeline import restore_video
@@ -87,6 +87,10 @@ class OutputPaths:
         else:
             base, kind = out, 'frames'
         write, video = self.write or kind, None
+        if write == 'frames' and suffix in WRITABLE:
+            raise InvalidValueError(
+                f'-o {out} names a video, but --write frames writes none. Use --write both, or name a folder.'
+            )
         if write != 'frames':
             video = base.with_name(base.name + suffix) if suffix in WRITABLE else self.name_video(source, base)
         return Targets(video, base if write != 'video' else None)
@@ -138,6 +142,7 @@ class RestoreRequest:
     imports: Sequence[str]
     blend: Path | None  # the checkpoint that the strength interpolates with
     options: RestoreOptions
+    has_default_bits: bool = False  # the bit depth of PNG frames follows each input
     out: Path | None
     write: str | None
     force: bool
@@ -214,7 +219,7 @@ def _loaded(request: RestoreRequest) -> Iterator[tuple[LoadedModel, RestoreOptio
         return
     with TemporaryDirectory(prefix='dlvr_') as folder:
         file = Path(folder) / 'blended.pth'  # a file, because other processes read it, and resuming compares its hash
-        file.write_bytes(blend(request.blend, model.file, options.engine.strength))
+        file.write_bytes(blend(request.blend, model.file, options.engine.strength, keeps_folders=True))
         blended = replace(model, file=file, generator=load_generator(file, network=model.network))
         yield blended, replace(options, engine=replace(options.engine, strength=1.0))
 
@@ -253,7 +258,22 @@ def _make_jobs(
         has_default_model=request.has_default_model,
     )
     with _suggesting_another_folder():  # containers are tried in the output folder
-        return [make_job(source=source, targets=paths.targets(source)) for source in sources]
+        jobs = [make_job(source=source, targets=paths.targets(source)) for source in sources]
+    return [_with_depth_of_input(job, model) for job in jobs] if request.has_default_bits else jobs
+
+
+def _with_depth_of_input(job: VideoRestoration, model: LoadedModel) -> VideoRestoration:
+    """Give a job 16-bit frames if its input has more than 8 bits, unless it was started or finished with 8."""
+    if (frames := job.targets.frames) is None or job.source.bit_depth <= 8:
+        return job
+    started = [known for _, known in find_work(RestoreJournal(job.targets.first), job.source.path)]
+    with suppress(DataError):  # an unreadable input is reported when its job runs
+        parameters = parameters_of(job, suited_model(job, model)) if started else {}
+        if not all(differing(known, parameters) for known in started):
+            return job
+        if frames.exists() and not job.replaces and read_mark(frames) == _mark_of(job, model):
+            return job
+    return replace(job, options=replace(job.options, frame_bits=16))
 
 
 def _ending(options: RestoreOptions, factor: float) -> str:

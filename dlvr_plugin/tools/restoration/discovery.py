@@ -3,8 +3,9 @@
 import glob
 import hashlib
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from fractions import Fraction
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any
 
@@ -15,7 +16,13 @@ from PIL import Image
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import VIDEO_SUFFIXES
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.filesystem.regular_files import MOST_BYTES_OF_IMAGE, check_name, hash_file, read_regular
+from dlvr_plugin.core.filesystem.regular_files import (
+    MOST_BYTES_OF_IMAGE,
+    check_name,
+    hash_file,
+    open_regular,
+    read_regular,
+)
 from dlvr_plugin.core.names import nearest_beside
 from dlvr_plugin.data.clips.clip_folders import (
     IMAGE_SUFFIXES,
@@ -30,7 +37,8 @@ from dlvr_plugin.data.clips.clip_folders import (
     name_below,
 )
 from dlvr_plugin.data.clips.clip_reader import ClipReader
-from dlvr_plugin.data.clips.images import decode_frame, read_profile
+from dlvr_plugin.data.clips.images import decode_frame, read_channels, read_profile
+from dlvr_plugin.data.clips.transparency import read_opacity, without_hidden
 from dlvr_plugin.data.video.source import FrameSource, TimedImage, VideoSource
 
 
@@ -41,7 +49,6 @@ class ImageSource(FrameSource):
         self.path, self.time_base, self._clip = path, 1 / frame_rate, clip or ''
         self._reader: ClipReader | None = None
         self._files: list[Path] = []
-        self._is_lossy = False
         if clip is not None:
             self.name = clip.replace('/', '_')
             self._reader = ClipReader(path)
@@ -77,15 +84,30 @@ class ImageSource(FrameSource):
         if self._reader is not None:
             image = next(self._reader.read_frames(self._clip, index, index + 1))
         else:
-            content = read_regular(self._files[index], most_bytes=MOST_BYTES_OF_IMAGE)
-            image = decode_frame(content, str(self._files[index]), num_bits=16, on_loss=self._warn)
+            content, name = self._content(index), str(self._files[index])
+            image = decode_frame(content, name, num_bits=16, on_loss=lambda _: None)  # see ``opacity``
+            image = without_hidden(image, read_opacity(content, name))
         return cv2.cvtColor(image, cv2.COLOR_BGR2RGB)
 
-    def _warn(self, loss: str) -> None:
-        """Warn once per source that the alpha channel is discarded. Color values of up to 16 bits are preserved."""
-        if not self._is_lossy:
-            get_logger().warning(f'A frame of {self.path} {loss}. The result is opaque.')
-        self._is_lossy = True
+    def _content(self, index: int) -> bytes:
+        return read_regular(self._files[index], most_bytes=MOST_BYTES_OF_IMAGE)
+
+    def opacity(self, pts: int) -> np.ndarray | None:
+        """Return the alpha channel of the frame's file, or None if the frame is opaque."""
+        return read_opacity(self._content(pts), str(self._files[pts])) if self._files else None
+
+    @cached_property
+    def is_transparent(self) -> bool:
+        """Whether any frame has transparent pixels."""
+        return any(self.opacity(index) is not None for index in range(len(self._files)))
+
+    @property
+    def bit_depth(self) -> int:
+        """The bits per channel of the first frame."""
+        for path in self._files[:1]:
+            with suppress(DataError), open_regular(path) as file:  # reported when the frame is read
+                return read_channels(file, str(path)).num_bits
+        return 8
 
     def frame_name(self, index: int, pts: int) -> str:
         """Return the name of the corresponding input frame."""

@@ -19,7 +19,7 @@ from dlvr_plugin.tools.restoration.scan import Position
 from dlvr_plugin.weights.model_zoo import EDVR_FOLDER
 
 # The tags of finished outputs contain a hash of the parameters, so an option that is off must not change them.
-_OMITTED_IF_OFF = ('target_size', 'fp16', 'steady', 'window', 'fade')
+_OMITTED_IF_OFF = ('target_size', 'fp16', 'steady', 'window', 'fade', 'hides_pixels')
 
 
 class TargetSize(NamedTuple):
@@ -80,6 +80,7 @@ def parameters_of(job: VideoRestoration, model: LoadedModel) -> dict[str, Any]:
         'network': hashlib.sha256(network.encode()).hexdigest(),
         'input': job.source.fingerprint(),
         'time_base': job.source.time_base,
+        'hides_pixels': job.source.hides_pixels,  # results that show these pixels must not be resumed or count as done
         'video_result': job.targets.video,
         'frames_result': job.targets.frames,
     }

@@ -36,6 +36,7 @@ _NAMES = {  # how error messages refer to parameters whose name is not also a fl
     'video': '--codec, --quality or --pixel-format',
     'video_result': '-o or --write',
     'frames_result': '-o or --write',
+    'hides_pixels': 'the transparent or cropped pixels of the input',
     'time_base': '--fps',
     'frame_bits': '--bits',
     'segment_frames': '--segment',
@@ -48,7 +49,8 @@ _NAMES = {  # how error messages refer to parameters whose name is not also a fl
     'deinterlace': '--deinterlace or --field-order',
 }
 _WORK_FILE = re.compile(r'\d{6,}\.\w+|(plan|scan)\.(json|lock)|finishing|frames|joined\.\w+|\..+\.partial')
-_VALUES_NOT_SHOWN = ('model', 'network', 'input', 'video', 'start', 'end', 'target_size', 'window')  # not as typed
+# These values are not stored as they were typed.
+_VALUES_NOT_SHOWN = ('model', 'network', 'input', 'video', 'start', 'end', 'target_size', 'window', 'hides_pixels')
 
 
 @dataclass(frozen=True)

@@ -2,6 +2,7 @@
 
 import errno
 import os
+import shutil
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -15,11 +16,12 @@ import numpy as np
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import Kind
 from dlvr_plugin.core.errors import DataError, InUseError, InvalidValueError
-from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
+from dlvr_plugin.core.filesystem.files import free_name, make_folder, write_atomic
 from dlvr_plugin.core.filesystem.outputs import has_stamp, has_video_stamp, move_aside, stamp_video
 from dlvr_plugin.core.filesystem.removal import remove_own
 from dlvr_plugin.core.platforms import rename
 from dlvr_plugin.data.clips.images import to_srgb, write_png
+from dlvr_plugin.data.clips.transparency import on_black, resize_opacity, with_alpha
 from dlvr_plugin.data.video.probe import VideoInfo
 from dlvr_plugin.data.video.source import FrameSource
 from dlvr_plugin.tools.restoration.journal import Plan, RestoreJournal
@@ -87,8 +89,9 @@ class VideoSegments:
         self._kept = check_container(self._unconverted, target, self.encoding, size=size, without=self.without)
         # The standard encoders treat all sizes alike, and a small trial is faster.
         self.info = find_colors(info, target, self.encoding, _ANY_SIZE if self.encoding.codec in SHORT_NAMES else size)
-        is_deep = source.info is None and next(source.read()).image.dtype == np.uint16
-        self._losses = describe_losses(replace(info, bit_depth=16) if is_deep else info, self.encoding)
+        self._losses = describe_losses(replace(info, bit_depth=source.bit_depth), self.encoding)
+        if source.info is None and source.is_transparent:
+            self._losses.append('transparent areas become black')
         if_even = _encoding(info, _ANY_SIZE, options)
         self.has_widened_chroma = chroma_of_encoding(self.encoding) > chroma_of_encoding(if_even)
         """Whether an odd size forces less chroma subsampling than an even size would have."""
@@ -268,16 +271,17 @@ class Results:
     def write(self, segment: Segment, index: int, image: np.ndarray) -> None:
         """Write a restored RGB frame (H, W, 3) to all outputs. Its bit depth must match ``self.bits``."""
         profile = self.source.color_profile(self.plan.times[index])
+        opacity = resize_opacity(self.source.opacity(self.plan.times[index]), image.shape)
         if self._video is not None:
             times = self.plan.times[index], self._duration(index)
-            shown = to_srgb(image, profile)  # a video cannot store an ICC profile
+            shown = on_black(to_srgb(image, profile), opacity)  # a video has no ICC profile and no alpha channel
             self._video.write(self._part(segment), shown, *times, is_last=index + 1 == self.plan.num_frames)
         if self.targets.frames is not None:
             make_folder(self._frames)
             if image.dtype == np.uint16 and self._frame_bits == 8:
                 image = np.round(image / 257).astype(np.uint8)
             name = self.source.frame_name(index, self.plan.times[index])
-            shown = cv2.cvtColor(self.source.upright(image), cv2.COLOR_RGB2BGR)
+            shown = self.source.upright(with_alpha(cv2.cvtColor(image, cv2.COLOR_RGB2BGR), opacity))
             write_png(self._frames / f'{name}.png', shown, profile=profile, software=self._mark)
 
     def _duration(self, index: int) -> int:
@@ -331,6 +335,8 @@ class Results:
                 stamp_video(joined)
         check_targets(self.targets, self.journal, self.source, replaces=replaces)  # files may have appeared since
         self.journal.begin_finishing()
+        if self.targets.frames is not None:
+            self._move_other_frames(self.targets.frames)
         for here, target in ((frames, self.targets.frames), (joined, self.targets.video)):
             if here is not None and target is not None and here.exists():
                 _move_into_place(here, target)
@@ -340,16 +346,21 @@ class Results:
                 f'{missing[0]} was moved or deleted after an interrupted run had written it. To restore it again, run '
                 'the command with --force.'
             )
-        if self.targets.frames is not None:
-            self._report_other_frames(self.targets.frames)
 
-    def _report_other_frames(self, folder: Path) -> None:
+    def _move_other_frames(self, folder: Path) -> None:
+        """Move the frames of an earlier run that this job does not replace, so that the sequence is from one run."""
         names = {self.source.frame_name(index, pts) for index, pts in enumerate(self.plan.times)}
-        if others := [path.name for path in earlier_frames(folder, self.source) if path.stem not in names]:
-            get_logger().warning(
-                f'{folder} also contains {len(others)} frame(s) from an earlier run, such as {others[0]}. They were '
-                'kept. Move them away before you use the folder as a frame sequence.'
-            )
+        others = [
+            path
+            for path in earlier_frames(folder, self.source)
+            # A copy under another name, such as poster.png, is not part of a sequence.
+            if path.stem not in names and (self.source.has_frame_name(path.stem) or any(map(str.isdigit, path.stem)))
+        ]
+        if others:
+            make_folder(kept := free_name(folder, '_kept'))
+            for path in others:
+                shutil.move(path, kept / path.name)
+            get_logger().info(f'Moved {len(others)} frame(s) of an earlier run from {folder} to {kept}.')
 
     @property
     def changes(self) -> tuple[str, ...]:

@@ -69,6 +69,8 @@ def restore_video(job: VideoRestoration, model: LoadedModel, *, devices: Sequenc
 
     # Validate as much as possible before the slow steps.
     check_targets(job.targets, journal, job.source, replaces=job.replaces)
+    if job.replaces or not journal.exists():  # an unfinished job continues as it was started
+        job.source.check_fields()
     job.source.log_warnings()
     for target in filter(None, job.targets):
         make_folder(target.parent)
@@ -199,14 +201,10 @@ def _video(job: VideoRestoration, size: tuple[int, int]) -> VideoSegments | None
 
 
 def _warn_about_frames(job: VideoRestoration) -> None:
-    """Warn about properties of a video that its PNG frames lose."""
+    """Warn if the PNG frames of a video lose its pixel aspect ratio."""
     info = job.source.info
     if info is None or job.targets.frames is None:
         return
-    if info.bit_depth > job.options.frame_bits:
-        get_logger().warning(
-            f'{job.targets.frames}: the bit depth is reduced from {info.bit_depth} to 8. Use --bits 16 to preserve it.'
-        )
     if info.sample_aspect_ratio not in (0, 1) and job.options.target_size is None:
         get_logger().warning(
             f'{job.targets.frames}: {info.path.name} has a pixel aspect ratio of {info.sample_aspect_ratio}, so its '

@@ -25,6 +25,7 @@ from dlvr_plugin.core.filesystem.outputs import check_not_input, has_stamp
 from dlvr_plugin.core.filesystem.removal import Proof, foreign_files, is_temporary, remove_own
 from dlvr_plugin.data.clips.clip_folders import PREVIEW_MARK, PREVIEW_PAGE, is_preview
 from dlvr_plugin.data.clips.images import LABEL_HEIGHT, draw_label, line_up, write_png
+from dlvr_plugin.data.clips.transparency import on_black, resize_opacity
 from dlvr_plugin.data.video.probe import VideoInfo
 from dlvr_plugin.data.video.source import FrameSource, TimedImage
 from dlvr_plugin.runs.inference.strategies import ScenePart
@@ -131,6 +132,7 @@ class _Shown(NamedTuple):
 
     around: list[TimedImage]
     number: int
+    opacity: np.ndarray | None  # of the preview frame
 
     @property
     def frame(self) -> TimedImage:
@@ -145,7 +147,8 @@ class _Shown(NamedTuple):
         """Return a copy in which every frame is center-cropped to ``side`` x ``side`` pixels."""
         tops = [max(0, whole // 2 - side // 2) for whole in self.scan.size]
         rows, columns = (slice(top, top + side) for top in tops)
-        return _Shown([each._replace(image=each.image[rows, columns]) for each in self.around], self.number)
+        around = [each._replace(image=each.image[rows, columns]) for each in self.around]
+        return _Shown(around, self.number, None if self.opacity is None else self.opacity[rows, columns])
 
     @property
     def images(self) -> list[np.ndarray]:
@@ -155,7 +158,7 @@ class _Shown(NamedTuple):
         """Return a copy without the frames of other scenes."""
         scenes = find_scenes(self.images, threshold=threshold)
         part = next(parts_of(scenes, self.number, self.number + 1))
-        return _Shown(self.around[part.scene_start : part.scene_stop], self.number - part.scene_start)
+        return _Shown(self.around[part.scene_start : part.scene_stop], self.number - part.scene_start, self.opacity)
 
     def scaled_like(self, whole: '_Shown', size: tuple[int, int]) -> tuple[int, int]:
         """Return the output size (H, W) of this crop, given the output size of the whole frame."""
@@ -200,6 +203,7 @@ def write_preview(
         f'{targets.first.stem if targets.video or source.is_picture else targets.first.name}_preview'
     )
     is_own = _check_folder(folder, source)
+    source.check_fields()
     source.log_warnings()
     part = _part(source, options)
     engine = _make_engine(model, replace(options.engine, device=device))
@@ -412,7 +416,8 @@ def _read_around(source: FrameSource, place: float, part: tuple[int, int]) -> _S
     frames = list(islice(source.read(start, nearby=True), count)) or list(islice(source.read(), count))
     if not frames:
         raise DataError(f'{source.path} contains no frames.')
-    return _Shown(frames, min(wanted - first, len(frames) - 1) if end > first else len(frames) // 2)
+    number = min(wanted - first, len(frames) - 1) if end > first else len(frames) // 2
+    return _Shown(frames, number, source.opacity(frames[number].pts))
 
 
 def _restore(engine: Engine, shown: _Shown, options: RestoreOptions, size: tuple[int, int]) -> Tensor:
@@ -434,5 +439,6 @@ def _before_and_after(
     """Return the bicubically upscaled input frame and the restored frame as BGR images in their displayed shape."""
     aspect = source.info.sample_aspect_ratio if source.info is not None and options.target_size is None else None
     size = restored.shape[-2], max(1, round(restored.shape[-1] * (aspect or 1)))  # browsers assume square pixels
-    before, after = (source.upright(to_image(resize(each, size))) for each in (to_tensor(shown.frame.image), restored))
+    opacity, frames = resize_opacity(shown.opacity, size), (to_tensor(shown.frame.image), restored)
+    before, after = (source.upright(on_black(to_image(resize(each, size)), opacity)) for each in frames)
     return cv2.cvtColor(before, cv2.COLOR_RGB2BGR), cv2.cvtColor(after, cv2.COLOR_RGB2BGR)

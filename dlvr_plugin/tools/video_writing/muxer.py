@@ -32,6 +32,7 @@ _UNSPECIFIED = 2
 _TS_DISCONT = 0x0200  # AVFMT_TS_DISCONT, set for broadcast formats whose timestamps can start anywhere
 _LATE = Fraction(1)  # a file that starts this many seconds after 0 or later has an arbitrary time origin
 _ROUNDING = Fraction(1, 500)  # the tolerance in seconds for containers with millisecond timestamps
+_PRIMING = Fraction(1, 10)  # seconds of audio before the start that a decoder can need
 _SAMPLE_PACKETS, _SAMPLE_LOOK = 8, 3000  # the packet limits for a test file: per stream, and in total
 
 
@@ -186,6 +187,8 @@ def _add_video(target: OutputContainer, template: Stream, source: VideoStream, i
         setattr(stream.codec_context, name, number)
     stream.set_display_matrix(info.display_matrix)
     copy_stream_facts(source, stream)
+    for key in [key for key in stream.metadata if key.lower() == 'alpha_mode']:  # the restored frames are opaque
+        del stream.metadata[key]
     return stream
 
 
@@ -298,6 +301,8 @@ def _kept_packets(
                 continue
             if not cut.keeps(time * clock) or not (packet.is_keyframe or counts[index]):
                 continue
+            if packet.stream.type == 'audio' and packet.is_discard and not -_PRIMING <= time * clock < 0:
+                continue  # an edit list hides it, but it would play in the new file
             counts[index] += 1
             ticks = round(shift / clock)
             packet.pts = None if packet.pts is None else packet.pts - ticks

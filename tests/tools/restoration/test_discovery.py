@@ -53,7 +53,7 @@ def test_discovery_prefixes_subfolder_names_and_logs_missing_frames(tmp_path, ho
 
 
 @pytest.mark.parametrize('alpha', [255, 9])
-def test_dropping_alpha_warns_only_for_transparent_images(tmp_path, host_log, alpha):
+def test_alpha_channel_is_read_only_for_transparent_images(tmp_path, alpha):
     image = np.random.default_rng(0).integers(0, 256, (16, 24, 4)).astype(np.uint8)
     image[..., 3] = alpha
     (tmp_path / 'clip').mkdir()
@@ -61,8 +61,7 @@ def test_dropping_alpha_warns_only_for_transparent_images(tmp_path, host_log, al
         cv2.imwrite(str(tmp_path / name), image)
     (source,) = find_sources([str(tmp_path / 'clip')])
     np.testing.assert_array_equal([frame.image for frame in source.read()], [image[..., 2::-1]] * 2)
-    assert len(host_log) == (1 if alpha < 255 else 0)
-    assert all(str(tmp_path / 'clip') in line and 'alpha channel' in line for line in host_log)
+    assert source.is_transparent == (source.opacity(1) is not None) == (alpha < 255)
 
 
 def test_glob_pattern_yields_one_source_per_image(tmp_path):
