@@ -116,7 +116,19 @@ def reject_unused(args: argparse.Namespace, names: str, reason: str) -> None:
     """
     for name in names.split():
         if getattr(args, name) != args.parser.get_default(name):
-            raise InvalidValueError(f'--{name.replace("_", "-")} has no effect because {reason}. Remove the flag.')
+            raise _unused_error(name, reason)
+
+
+def reject_given(args: argparse.Namespace, names: str, reason: str) -> None:
+    """Like ``reject_unused``, but also reject the default value if the user passed it to a ``RecordValues`` flag."""
+    for name in names.split():
+        if name in args.given:
+            raise _unused_error(name, reason)
+    reject_unused(args, names, reason)
+
+
+def _unused_error(name: str, reason: str) -> InvalidValueError:
+    return InvalidValueError(f'--{name.replace("_", "-")} has no effect because {reason}. Remove the flag.')
 
 
 def options_of(args: argparse.Namespace, kind: Callable[..., _Options], **others: Any) -> _Options:

@@ -9,6 +9,8 @@ import pytest
 from basicsr.metrics import calculate_psnr
 
 from dlvr_plugin.cli.main import main
+from dlvr_plugin.data.preparation.build import write_clip
+from dlvr_plugin.data.video.reader import read_video
 from dlvr_plugin.tools.scoring.compared_clips import open_all
 from dlvr_plugin.tools.scoring.evaluation_file import read_evaluation
 from tests.conftest import make_clip
@@ -214,7 +216,7 @@ def test_progressive_video_with_an_interlaced_flag_is_evaluated(tmp_path, frames
 def test_hdr_is_compared_only_with_the_same_kind_of_hdr(tmp_path, host_log):
     for name, options in (('hlg', hdr('arib-std-b67')), ('pq', hdr('smpte2084')), ('sdr', LOSSLESS)):
         write(tmp_path / f'{name}.mkv', FILM[:6], NTSC, *options)
-    assert prepare(tmp_path / 'hlg.mkv', '--min-frames', '1') == 0
+    write_clip(tmp_path / 'prepared/hlg', read_video(tmp_path / 'hlg.mkv'))  # the code values
     host_log.clear()
     evaluation = evaluate('--gt hlg.mkv --results video=hlg.mkv frames=prepared --metrics psnr')
     assert [each['mean']['psnr'] for each in evaluation['methods'].values()] == [np.inf] * 2

@@ -82,6 +82,8 @@ def run(args: argparse.Namespace) -> int:
         apply_patches()  # makes BasicSR's datasets report which files they cannot decode
         checks.check_options(args.source, args.imports)
     else:
+        if args.lq is None:
+            reject_unused(args, 'scale', 'no --lq frames are given')
         checks.check_set(args.source, list_roots(args.lq), args.scale, args.meta_info)
         checks.check_for_training(args.source)
         use = {'type': 'a sample', 'num_frame': args.num_frame}

@@ -1,6 +1,7 @@
 """``dlvr data prepare``: build training and test datasets from clips or videos."""
 
 import argparse
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeAlias, get_args
 
@@ -11,8 +12,10 @@ from dlvr_plugin.cli.arguments import (
     add_video_flags,
     check_least,
     read_video_flags,
+    reject_given,
     reject_unused,
 )
+from dlvr_plugin.cli.main import RecordValues
 from dlvr_plugin.core.choices import AnyDegradationType, Codec, RealisticPreset
 from dlvr_plugin.core.errors import DataError, InvalidValueError, UserError
 from dlvr_plugin.core.names import shorten
@@ -27,7 +30,8 @@ _EPILOG = """
 If TARGET ends in .lmdb, an LMDB is written along with its meta files (use meta_info_clips.txt as meta_info_file).
 Otherwise, TARGET is a folder of PNG frames, which is the usual format for test sets. You can interrupt the command at
 any time and run it again to resume. TARGET appears only once it is complete, and complete datasets are skipped.
-If the source of a complete dataset has changed, the command stops until you pass --force.
+If the source of a complete dataset has changed, the command stops until you pass --force. HDR video is always
+tone-mapped to SDR.
 
 examples:
   dlvr data prepare datasets/REDS/train_sharp datasets/REDS/train_sharp.lmdb \\
@@ -52,7 +56,7 @@ def add_parser(commands: Any) -> None:
         type=input_path,
         help='input data: a video file, an LMDB, or a folder that contains clip folders, videos or images',
     )
-    parser.set_defaults(needs_inputs=lambda args: args.force or not args.target.exists())
+    parser.set_defaults(given={}, needs_inputs=lambda args: args.force or not args.target.exists())
     parser.add_argument('target', type=Path, help='output LMDB (NAME.lmdb) or output folder')
     parser.add_argument(
         '--codec',
@@ -77,7 +81,9 @@ def add_parser(commands: Any) -> None:
         help='use only these clips (video scenes are named VIDEO_000, VIDEO_001, ...)',
     )
     parser.add_argument('--exclude-clips', nargs='+', default=[], metavar='NAME', help='skip these clips')
-    parser.add_argument('--lossy', action='store_true', help='convert 16-bit and transparent images to 8-bit RGB')
+    parser.add_argument(
+        '--lossy', action='store_true', help='convert 16-bit images to 8-bit RGB, and make transparent areas black'
+    )
     add_jobs(parser)
     parser.add_argument(
         '--force', action='store_true', help='overwrite existing datasets that were created by this command'
@@ -128,6 +134,7 @@ def add_parser(commands: Any) -> None:
     )
     lq.add_argument(
         '--scale',
+        action=RecordValues,
         type=int,
         default=4,
         metavar='N',
@@ -135,12 +142,14 @@ def add_parser(commands: Any) -> None:
     )
     lq.add_argument(
         '--sigma',
+        action=RecordValues,
         type=float,
         default=1.5,
         help='standard deviation of the Gaussian blur for --degradation BD, in pixels (default: 1.5)',
     )
     lq.add_argument(
         '--blur-frames',
+        action=RecordValues,
         type=int,
         default=7,
         metavar='N',
@@ -181,9 +190,12 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.data.preparation.build import check_current, prepare_store, warn_about_derived
 
     check_least(args, 1, 'downscale', 'jobs', 'min_frames', 'scale')
+    if both := sorted({*args.clips} & {*args.exclude_clips}):
+        raise InvalidValueError(f'--clips and --exclude-clips both list {both[0]}. Remove it from one of them.')
     args.without = _find_skipped(args)
     if args.source.exists():
         _check_kind_of_source(args)
+    args.tonemap = args.tonemap or _has_hdr(args)
     jobs = [_gt_job(args), *_lq_jobs(args)]
     finished = _check_targets(args, jobs)
     try:
@@ -312,7 +324,15 @@ def _check_degradation_flags(args: argparse.Namespace) -> None:
             raise InvalidValueError(f'--{name.replace("_", "-")} requires --degradation realistic.')
     for names, kind in (('sigma', 'BD'), ('blur_frames linear_light', 'motion_blur')):
         if args.degradation != kind:
-            reject_unused(args, names, f'it applies only to --degradation {kind}')
+            reject_given(args, names, f'it applies only to --degradation {kind}')
+    if args.degradation == 'motion_blur' and args.scale != 1:
+        reject_given(args, 'scale', '--degradation motion_blur keeps the frame size')
+    if args.degradation is None and args.lq_source is None:
+        reject_given(args, 'scale', 'no --degradation is given (use --downscale to resize the ground truth)')
+    if args.lq_source is None:
+        reject_unused(args, 'lq_subfolder', 'no --lq-source is given')
+    else:
+        reject_unused(args, 'scale', 'the frames of --lq-source are not resized')
 
 
 def _lq_jobs(args: argparse.Namespace) -> list[_Job]:
@@ -355,13 +375,19 @@ def _lq_jobs(args: argparse.Namespace) -> list[_Job]:
 
 
 def _check_kind_of_source(args: argparse.Namespace) -> None:
-    """Reject the flags that do not apply to a source of frames or single images."""
+    """Reject the flags that do not apply to the kind of source: videos, frames or single images."""
     from dlvr_plugin.data.clips.clip_reader import find_clips
+    from dlvr_plugin.data.clips.store_writer import unfinished_settings
 
     store = find_clips(args.source, subfolder=args.subfolder, without=args.without[args.source])
+    # A dataset records even the flags that had no effect, and only the same command recognizes it.
+    is_new = not args.target.exists() and unfinished_settings(args.target) is None
     if isinstance(store, dict):
+        reject_unused(args, 'subfolder' * is_new, f'{args.source} contains videos, not clip folders')
         return
-    reject_unused(args, VIDEO_FLAGS, f'{args.source} contains frames, not videos')
+    # Clips of frames are neither split nor skipped, which is what a threshold of 0 and a length of 1 ask for.
+    unmet = ' scene_threshold' * (args.scene_threshold > 0) + ' min_frames' * (args.min_frames > 1)
+    reject_unused(args, VIDEO_FLAGS + unmet * is_new, f'{args.source} contains frames, not videos')
     if not store.has_single_images:
         return
     if args.degradation == 'motion_blur':
@@ -372,6 +398,24 @@ def _check_kind_of_source(args: argparse.Namespace) -> None:
     LOG.info(
         f'Treating {args.source} as a dataset of single images. To load the images as one clip, pass the parent folder.'
     )
+
+
+def _has_hdr(args: argparse.Namespace) -> bool:
+    """Return True if a selected video is HDR. If the source is gone, the complete dataset has recorded the answer."""
+    from dlvr_plugin.data.clips.clip_folders import find_videos
+    from dlvr_plugin.data.clips.provenance import read_description
+    from dlvr_plugin.data.preparation.source_files import SourceFiles
+    from dlvr_plugin.data.video.probe import probe_video
+
+    if not args.source.exists():
+        return bool(read_description(args.target).get('tonemap'))
+    if find_videos(args.source, without := args.without[args.source]):
+        for video in SourceFiles(args.source, _gt_job(args)[3], without).videos.values():
+            with suppress(DataError):  # reported if the video has to be read
+                if probe_video(video.path).is_hdr:
+                    LOG.info(f'{video.path} is an HDR video. HDR videos are tone-mapped to SDR (BT.709).')
+                    return True
+    return False
 
 
 def _realistic_jobs(args: argparse.Namespace) -> list[_Job]:

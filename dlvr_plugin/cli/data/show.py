@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, get_args
 
-from dlvr_plugin.cli.arguments import LOG, check_least, reject_unused
+from dlvr_plugin.cli.arguments import LOG, check_least, reject_given
+from dlvr_plugin.cli.main import RecordValues
 from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.user_modules import add_import_flag
@@ -24,6 +25,7 @@ def add_parser(commands: Any) -> None:
         description='Render training samples after cropping and augmentation, with the low-quality (LQ) frames above '
         'the ground truth (GT).',
     )
+    parser.set_defaults(given={})
     parser.add_argument(
         'source',
         type=input_path,
@@ -35,12 +37,20 @@ def add_parser(commands: Any) -> None:
     parser.add_argument('--out', type=Path, help='output PNG file (default: NAME_samples.png in the working directory)')
     parser.add_argument('--samples', type=int, default=4, metavar='N', help='number of samples to show (default: 4)')
     parser.add_argument('--seed', type=int, default=0, help='random seed (default: 0)')
-    parser.add_argument('--num-frame', type=int, default=5, metavar='N', help='frames per sample (default: 5)')
     parser.add_argument(
-        '--gt-size', type=int, default=128, metavar='N', help='ground-truth crop size in pixels (default: 128)'
+        '--num-frame', action=RecordValues, type=int, default=5, metavar='N', help='frames per sample (default: 5)'
+    )
+    parser.add_argument(
+        '--gt-size',
+        action=RecordValues,
+        type=int,
+        default=128,
+        metavar='N',
+        help='ground-truth crop size in pixels (default: 128)',
     )
     parser.add_argument(
         '--scale',
+        action=RecordValues,
         type=int,
         default=4,
         metavar='N',
@@ -70,7 +80,7 @@ def run(args: argparse.Namespace) -> None:
         raise InvalidValueError('--preset requires --degradation realistic.')
     reject_videos(args.source)
     if args.source.is_file():
-        reject_unused(args, 'lq num_frame gt_size scale degradation', 'the dataset settings come from the option file')
+        reject_given(args, 'lq num_frame gt_size scale degradation', 'the dataset settings come from the option file')
     dataset: Any = _build_from_file(args.source, args.imports) if args.source.is_file() else _build_from_store(args)
     options = dataset.opt
     roots = list_roots(options.get('dataroot_gt')) + list_roots(options.get('dataroot_lq'))
@@ -108,6 +118,8 @@ def _build_from_store(args: argparse.Namespace) -> 'ClipDataset':
     from dlvr_plugin.data.clips.clip_store import ClipStore
 
     store = ClipStore(args.source)
+    if store.has_single_images and args.num_frame != 1:
+        reject_given(args, 'num_frame', f'{args.source} contains single images')
     return ClipDataset(
         {
             'name': args.source.name,

@@ -68,7 +68,7 @@ def prepare_store(
         num_workers: Number of worker processes. With 0, all work is done in the main process.
         force: Overwrite an existing dataset, and discard an incomplete build that used different arguments.
         allow_cut_videos: Accept truncated videos and record a warning in the dataset.
-        lossy: Reduce 16-bit images to 8 bits and treat transparent pixels as opaque instead of raising an error.
+        lossy: Reduce 16-bit images to 8 bits and make transparent areas black instead of raising an error.
         named_like: The ground truth of the new dataset, if ``root`` contains its low-quality frames. The new dataset
             records it, and uses the same clip naming scheme.
         without: Files and folders under ``root`` to ignore. By default, these are the outputs of ``dlvr restore``.

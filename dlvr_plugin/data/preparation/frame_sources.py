@@ -2,6 +2,7 @@
 
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -11,7 +12,9 @@ from dlvr_plugin.core.choices import Codec
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.data.clips.clip_store import Clip, ClipStore, check_gaps
 from dlvr_plugin.data.clips.images import read_size
+from dlvr_plugin.data.clips.lmdb_records import is_raw
 from dlvr_plugin.data.clips.store_writer import encode_frame, short_digest
+from dlvr_plugin.data.clips.transparency import on_black, read_opacity
 from dlvr_plugin.data.degradations import Degradation
 from dlvr_plugin.data.preparation.items import (
     SAMPLED_FRAMES,
@@ -28,6 +31,13 @@ from dlvr_plugin.data.video.reader import split_scenes
 from dlvr_plugin.data.video.reading import VideoReading
 from dlvr_plugin.data.video.source import VideoSource, open_source
 from dlvr_plugin.stored.datasets import CUT_DETECTION
+
+
+def read_visible(store: ClipStore, clip: Clip, index: int, *, strict: bool = False) -> np.ndarray:
+    """Read a frame like ``ClipStore.read``, with black in place of the colors that its transparency hides."""
+    content = store.read_bytes(clip, index)
+    opacity = None if is_raw(content) else read_opacity(content, store.where(clip, index))
+    return on_black(store.decode(content, clip, index, strict=strict), opacity)
 
 
 class ClipFrames(Dataset[list[Item]]):
@@ -126,7 +136,7 @@ class ClipFrames(Dataset[list[Item]]):
         run = self._todo[index]
         clip, first = self._frames[run[0]]
         images = self.processing.make(
-            lambda frame: self.store.read(clip, frame, strict=not self.lossy),
+            partial(read_visible, self.store, clip, strict=not self.lossy),
             range(first, first + len(run)),
             clip=run[0].rsplit('/', 1)[0],
             num_frames=len(clip.frames),
@@ -155,6 +165,11 @@ class _Part(NamedTuple):
     def count(self, num_frames: int) -> int:
         minutes, rest = divmod(num_frames, self.period)
         return minutes * self.length + min(rest, self.length)
+
+
+def _stamp_of(name: str, video: VideoSource) -> str:
+    visible = '+visible' * video.hides_pixels  # an unfinished dataset must not keep frames that show those pixels
+    return f'{name}{video.path.suffix} {file_stamp(video.path)}{visible}{CUT_DETECTION}'
 
 
 class VideoFrames(IterableDataset[list[Item]]):
@@ -201,10 +216,8 @@ class VideoFrames(IterableDataset[list[Item]]):
                 'Convert the videos to a dataset first, then degrade that dataset.'
             )
         self._choices, self._safe_names = videos, unique_names(list(videos), in_ascii=in_ascii)
-        self._videos = {
-            f'{name}{each.path.suffix} {file_stamp(each.path)}{CUT_DETECTION}': name for name, each in videos.items()
-        }
         self._sources = {name: open_source(each.path, VideoReading(**reading)) for name, each in videos.items()}
+        self._videos = {_stamp_of(name, source): name for name, source in self._sources.items()}
         self.may_be_fewer = any(choice.chosen or choice.excluded for choice in videos.values())
         self._parts: dict[str, _Part] = {}
         self._lengths: list[tuple[int, tuple[int, int]]] = []
@@ -277,4 +290,5 @@ class VideoFrames(IterableDataset[list[Item]]):
                 f'{choice.path} has no scene {video}_{missing[0]:03d}. Available scenes with at least '
                 f'{self.min_frames} frames: {available}.'
             )
-        yield [SourceEnd(stamp, num_frames - num_split, ' '.join(cuts))]
+        warning = ' '.join(cuts).replace(str(choice.path), choice.path.name)  # the dataset may be shared
+        yield [SourceEnd(stamp, num_frames - num_split, warning)]

@@ -3,20 +3,26 @@
 import numpy as np
 import pytest
 
+from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data.clips.clip_reader import ClipReader
-from dlvr_plugin.data.video.reader import read_video
 from dlvr_plugin.data.video.reading import VideoReading
 from dlvr_plugin.data.video.source import VideoSource
+from tests.cli.restore_files import write_model
 from tests.data.video.field_videos import FILM, FLAGGED, LOSSLESS, NTSC, pull_down, weave, write
 from tests.data.video.processing import hdr, prepare
+
+MARKED = ('-c:v', 'libx264', '-qp', '0', '-vf', 'setfield=tff')  # only the container says that it is interlaced
 
 
 @pytest.mark.parametrize(
     ('frames', 'options', 'flags', 'reading', 'message'),
     [
         (FILM[:16], hdr('arib-std-b67'), '--tonemap', {'tonemap': True}, None),
-        (FILM[:16], hdr('smpte2084'), '--tonemap', {'tonemap': True}, None),
+        (FILM[:16], hdr('smpte2084'), '', {'tonemap': True}, None),
+        (weave(FILM), MARKED, '--deinterlace', {'deinterlace': True}, 'is interlaced'),
+        (FILM[[0] * 16], MARKED, '--field-order progressive', {'field_order': 'progressive'}, 'is interlaced'),
+        (FILM[:16], MARKED, '', {}, None),
         (weave(FILM), FLAGGED, '--deinterlace', {'deinterlace': True}, 'is interlaced'),
         (weave(FILM), FLAGGED, '--double-rate', {'field_mode': 'double'}, 'is interlaced'),
         (pull_down(FILM[:24]), FLAGGED, '--inverse-telecine', {'field_mode': 'telecine'}, 'is interlaced'),
@@ -53,8 +59,17 @@ def test_reader_without_flags_warns_about_hdr(tmp_path, host_log):
     assert sum('--tonemap' in line for line in host_log) == 1
 
 
-def test_prepare_keeps_the_code_values_of_hdr_and_warns(tmp_path, host_log):
+def test_tone_mapped_dataset_is_recognized_with_and_without_the_flag_and_the_source(tmp_path):
     video = write(tmp_path / 'a.mkv', FILM[:16], NTSC, *hdr('smpte2084'))
+    assert prepare(video) == prepare(video) == prepare(video, '--tonemap') == 0
+    video.unlink()
     assert prepare(video) == 0
-    assert any('--tonemap' in line for line in host_log)
-    assert np.array_equal(list(ClipReader(tmp_path / 'prepared').read_frames('a')), list(read_video(video)))
+
+
+@pytest.mark.parametrize('flags', [(), ('--preview', '1')])
+def test_restore_rejects_video_that_only_its_container_marks_as_interlaced(tmp_path, host_log, flags):
+    video = write(tmp_path / 'a.mkv', weave(FILM[:8]), NTSC, *MARKED)
+    words = ['restore', str(video), '--model', write_model(tmp_path / 'net_g.pth', 'SRVGGNetCompact'), *flags]
+    assert main(words) == 1
+    assert 'its container' in host_log[-1]
+    assert main([*words, '--field-order', 'progressive']) == 0

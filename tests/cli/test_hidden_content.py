@@ -1,0 +1,185 @@
+"""No output reveals what its input hides: transparent or cropped pixels, trimmed audio, or the user's folders."""
+
+import struct
+from pathlib import Path
+
+import av
+import cv2
+import numpy as np
+import pytest
+import torch
+from basicsr.archs import build_network
+from PIL import Image
+
+from dlvr_plugin.cli.main import main
+from dlvr_plugin.data.video.reader import read_video
+from dlvr_plugin.runs.inference.loading import load_network
+from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
+from tests.cli.restore_files import write_model, write_video
+from tests.data.video.ffmpeg_videos import ffmpeg
+from tests.tools.restoration.videos import NETWORKS, tiny_generator
+
+GRAY, SIDE, HIDDEN = 100, 48, 16
+RGB = np.full((SIDE, SIDE, 3), GRAY, np.uint8)
+RGB[:, :HIDDEN] = (255, 0, 0)  # every input hides these columns
+ALPHA = np.where(RGB[..., 1] > 0, 255, 0).astype(np.uint8)
+RGBA = np.dstack([RGB, ALPHA])
+
+
+@pytest.fixture(autouse=True)
+def _here(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path('in').mkdir()
+    write_model(tmp_path / 'net_g.pth', 'SRVGGNetCompact')
+
+
+def dlvr(words):
+    return main(words.split())
+
+
+def frames(image, suffix='png', **options):
+    Path('in/a').mkdir()
+    for index in range(2):
+        image.save(f'in/a/{index}.{suffix}', **options)
+    return 'in/a'
+
+
+def rotated_frames():
+    exif = Image.Exif()
+    exif[0x0112] = 6
+    return frames(Image.fromarray(np.rot90(RGBA)), exif=exif)
+
+
+def palette_frames():
+    image = Image.fromarray(ALPHA // 255)
+    image.putpalette([255, 0, 0, GRAY, GRAY, GRAY])
+    return frames(image, transparency=0)
+
+
+def video(name, *options):
+    source = ('-f', 'rawvideo', '-pix_fmt', 'rgba', '-s', f'{SIDE}x{SIDE}', '-i', '-')
+    ffmpeg(*source, *options, f'in/{name}', content=RGBA.tobytes() * 2)
+    return f'in/{name}'
+
+
+def matroska_crop():
+    path = Path(video('a.mkv', '-c:v', 'ffv1', '-pix_fmt', 'yuv444p', '-write_crc32', '0'))
+    display_unit, crop_left = b'\x54\xb2\x81\x04', b'\x54\xcc\x81' + bytes([HIDDEN])
+    path.write_bytes(path.read_bytes().replace(display_unit, crop_left, 1))
+    return str(path)
+
+
+def clean_aperture():
+    path = Path(video('a.mp4', *X264))
+    content = bytearray(path.read_bytes())
+    box = struct.pack('>I4s8i', 40, b'clap', SIDE - HIDDEN, 1, SIDE, 1, HIDDEN // 2, 1, 0, 1)
+    place = content.rindex(b'moov')
+    for parent in (b'moov', b'trak', b'mdia', b'minf', b'stbl', b'stsd', b'avc1'):
+        place = content.index(parent, place)
+        struct.pack_into('>I', content, place - 4, struct.unpack_from('>I', content, place - 4)[0] + len(box))
+    place = content.index(b'avcC', place) - 4
+    path.write_bytes(content[:place] + box + content[place:])
+    return str(path)
+
+
+X264 = ('-c:v', 'libx264', '-qp', '0', '-pix_fmt', 'yuv444p')
+INPUTS = {
+    'PNG': lambda: frames(Image.fromarray(RGBA)),
+    'rotated PNG': rotated_frames,
+    'palette': palette_frames,
+    'color key': lambda: frames(Image.fromarray(RGB), transparency=(255, 0, 0)),
+    'gray key': lambda: frames(Image.fromarray(RGB[..., 0]), transparency=255),
+    'gray TIFF': lambda: frames(Image.fromarray(RGBA[..., ::3]), 'tif'),
+    'WebP': lambda: frames(Image.fromarray(RGBA), 'webp', lossless=True, exact=True),
+    'RGBA video': lambda: video('a.mov', '-c:v', 'qtrle'),
+    'ProRes 4444': lambda: video('a.mov', '-c:v', 'prores_ks', '-pix_fmt', 'yuva444p10le'),
+    'VP9 alpha': lambda: video('a.webm', '-c:v', 'libvpx-vp9', '-lossless', '1', '-pix_fmt', 'yuva420p'),
+    'Matroska crop': matroska_crop,
+    'MP4 crop': clean_aperture,
+    'H.264 crop': lambda: video('a.mp4', *X264, '-bsf:v', f'h264_metadata=crop_left={HIDDEN}'),
+}
+# With a strength of 0, the result is the resized input, so its colors are known.
+RESTORE = 'restore {} --model net_g.pth --strength 0 --outscale 1'
+OUTPUTS = {
+    'frames': (f'{RESTORE} -o out', 'out/*.png'),
+    'video': (f'{RESTORE} -o out.mkv --codec ffv1', 'out.mkv'),
+    'preview': (f'{RESTORE} -o out --preview 1', 'out_preview/[ab]*.png'),
+    'dataset': ('data prepare in out --jobs 1 --lossy', 'out/*/*.png'),
+}
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize('output', OUTPUTS)
+@pytest.mark.parametrize('kind', INPUTS)
+def test_hidden_pixels_reach_no_output(kind, output):
+    source, (command, pattern) = INPUTS[kind](), OUTPUTS[output]
+    is_video = Path(source).is_file()
+    assert dlvr(command.format(source) + ' --min-frames 1' * (is_video and output == 'dataset')) == 0
+    paths = list(Path().glob(pattern))
+    assert paths
+    for path in paths:
+        image = next(read_video(path)) if output == 'video' else cv2.imread(str(path))  # ignores any alpha channel
+        assert image.shape[:2] == (SIDE, SIDE - HIDDEN * ('crop' in kind))
+        assert image[:, : HIDDEN - SIDE].max(initial=0) <= 12  # resizing blurs the edge
+        assert np.abs(image[:, HIDDEN - SIDE + 3 :].astype(int) - GRAY).max() <= 4  # chroma is interpolated
+
+
+@pytest.mark.parametrize('dtype', [np.uint8, np.uint16])
+def test_image_keeps_its_depth_and_alpha_and_ignores_the_hidden_colors(dtype):
+    unit = np.iinfo(dtype).max // 255
+    for name, color in (('a', 0), ('b', 255)):
+        image = RGBA.copy()
+        image[:, :HIDDEN, :3], image[:, -8:, 3] = color, 51
+        cv2.imwrite(f'in/{name}.png', image.astype(dtype) * unit)
+    assert dlvr('restore in/*.png --model net_g.pth -o out') == 0
+    first, second = (cv2.imread(f'out/{name}.png', cv2.IMREAD_UNCHANGED) for name in 'ab')
+    assert np.array_equal(first, second)
+    assert first.dtype == dtype
+    assert first[0, [0, 2 * SIDE, -1], 3].tolist() == [0, 255 * unit, 51 * unit]
+
+
+@pytest.mark.parametrize('out', ['out.mkv', 'out.mp4'])
+def test_audio_that_an_edit_list_hides_is_not_copied(out):
+    write_video(Path('long.mp4'), (30,))
+    ffmpeg('-i', 'long.mp4', '-f', 'lavfi', '-i', 'sine=d=1.2', '-c:v', 'copy', 'sound.mp4')
+    ffmpeg('-ss', '1', '-i', 'sound.mp4', '-c', 'copy', 'trimmed.mp4')
+    assert dlvr(f'restore trimmed.mp4 --model net_g.pth -o {out}') == 0
+    with av.open(out, container_options={'ignore_editlist': '1'}) as file:
+        assert 0.19 < sum(frame.samples for frame in file.decode(audio=0)) / 44100 < 0.35
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    'command',
+    [
+        'export {0}/vsr.pth out/a.safetensors',
+        'export {0}/vsr.pth out/a.pth',
+        'export {0}/esrgan.pth --onnx out/a.onnx',
+        'blend {0}/vsr.pth {0}/vsr.pth -o out/a.pth',
+        'convert ESRGAN {0}/old.pth out/a.pth',
+        'convert RRDBNet {0}/esrgan.pth out/a.pth',
+        'convert to-MMagic {0}/vsr.pth out/a.pth',
+        'restore {0}/a.mp4 --model {0}/vsr.pth -o out/a.mp4 --write both',
+        'restore {0}/a.mp4 --model {0}/vsr.pth -o out/a.mkv --preview 1',
+        'data prepare {0}/a.mp4 out/a --jobs 1 --min-frames 1',
+    ],
+)
+def test_output_contains_no_absolute_path(tmp_path, command):
+    folder = tmp_path / 'in'
+    write_video(folder / 'a.mp4', (2,))
+    network = NETWORKS['BasicVSR'] | {'spynet_path': str(folder / 'spynet.pth')}
+    description = describe_network({'name': 'run', 'scale': 4, 'network_g': network}, 'net_g')
+    weights = tiny_generator('BasicVSR').net.state_dict()
+    write_checkpoint(folder / 'vsr.pth', {'params': weights, 'description': description})
+    if 'esrgan' in command or 'old' in command:
+        pytest.importorskip('onnxruntime')
+        esrgan = build_network({'type': 'RRDBNet', 'num_in_ch': 3, 'num_out_ch': 3, 'num_feat': 8, 'num_block': 1})
+        description['network'] = {'type': 'SpandrelNet', 'path': str(folder / 'pretrained.pth')}
+        torch.save({'params': esrgan.state_dict(), 'description': description}, folder / 'esrgan.pth')
+        assert dlvr('convert RRDBNet in/esrgan.pth in/old.pth') == 0
+    assert main([word.format(folder) for word in command.split()]) == 0
+    files = [path for path in Path('out').rglob('*') if path.is_file()]
+    assert files
+    assert not [path for path in files if tmp_path.name.encode() in path.read_bytes()]
+    if command.startswith(('export {0}/vsr', 'blend')):
+        load_network(command.split()[-1])
