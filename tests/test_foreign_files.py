@@ -46,7 +46,7 @@ WITHOUT_FORCE = [
     'data check {0}/GT --fix out.txt --jobs 1',
     'data show {0}/GT --gt-size 32 --num-frame 3 --samples 1 --out out.png',
     'data show {0}/GT --gt-size 32 --num-frame 3 --samples 1 --out out.jpg',
-    'options new out --gt {0}/GT',
+    'options new out --gt {0}/GT --val-clips 000',
     'options schema',
     'options table --out out.md',
     'evaluate --gt {0}/GT --input {0}/X4 --results a={0}/GT --bicubic --metrics psnr --jobs 1 --out out',

@@ -44,7 +44,7 @@ def assert_every_command_reads(folder, clips, extension):
         assert all(np.array_equal(list(reader.read_frames(name)), IMAGES) for name in reader.names)
     assert [source.announced for source in find_sources([str(lq)])] == [len(IMAGES)] * len(clips)
     assert main(['evaluate', '--gt', str(gt), '--results', f'a={copy}', '--metrics', 'psnr', '--jobs', '1']) == 0
-    assert main(['options', 'new', str(folder / 'new'), '--gt', str(gt)]) == 0
+    assert main(['options', 'new', str(folder / 'new'), '--gt', str(gt), f'--val-clips={reader.names[-1]}']) == 0
     train, val = yaml.safe_load((folder / 'new/1_pretrain.yml').read_text(encoding='utf-8'))['datasets'].values()
     assert ClipDataset({**train, 'meta_info_file': str(folder / 'usable.txt'), 'scale': 4})[0]['lq'].shape[0] == 5
     assert ClipTestDataset({**val, 'scale': 4})[0]['lq'].shape[0] == 5

@@ -62,7 +62,7 @@ def test_options_new_excludes_a_short_scene_with_a_warning(host_log, capsys):
 
 def test_options_new_reports_data_that_its_commands_would_reject(host_log, capsys):
     make_clip(Path('short/0'), 3, (64, 80))
-    assert main(['options', 'new', 'new', '--gt', 'short']) == 0
+    assert main(['options', 'new', 'new', '--gt', 'short', '--val-clips', '0']) == 0
     assert 'has 3 frames' in host_log[-1]
     assert 'Fix the problem' in capsys.readouterr().out
 

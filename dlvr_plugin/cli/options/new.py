@@ -49,7 +49,6 @@ def add_parser(commands: Any) -> None:
     parser.add_argument(
         '--scale',
         type=int,
-        default=4,
         metavar='N',
         help='upscaling factor, between 1 and 4 (default: the scale of --finetune or of the --lq frames, otherwise 4)',
     )
@@ -124,15 +123,17 @@ def run(args: argparse.Namespace) -> None:
         speedups.install()
     choices = {'degradation': args.degradation, 'preset': args.preset or 'real_esrgan', 'method': args.method}
     clips, net = Clips(args.folder, name, args.gt, args.lq, args.val_clips, **choices), None
-    scale = _scale_of_pairs(args) or args.scale
-    if args.scale not in (4, scale):
-        LOG.warning(f'Ignoring --scale {args.scale}, because the pairs have scale {scale}.')
-    elif scale != args.scale and args.finetune is None:
-        LOG.info(f'Using the scale {scale} of the pairs instead of --scale 4, which is the default.')
+    paired = _scale_of_pairs(args)
+    if paired and args.scale not in (None, paired):
+        raise InvalidValueError(
+            f'--scale {args.scale} does not match the frames of --gt and --lq, which have scale {paired}. Remove '
+            '--scale, or pass other frames.'
+        )
     if args.finetune is not None:
-        texts, net = _finetune(args, clips)
+        texts, net = _finetune(args, clips, paired)
     else:
-        _check_scale(scale, '--scale' if scale == args.scale else 'The scale of the pairs')
+        scale = paired or args.scale or 4
+        _check_scale(scale, 'The scale of the pairs')
         make = partial(make_texts, clips, scale)
         check_new(texts := make())
         _prepare_data(clips, scale)
@@ -144,7 +145,7 @@ def run(args: argparse.Namespace) -> None:
     if args.method:
         write_atomic(file := free_name(args.folder / 'commands.txt', ''), '\n'.join([*steps, '']).encode())
         saved = f', and the list below to {file}'
-    if problem := _find_data_problem(paths[0], net):
+    if problem := _find_data_problem(paths[0], net, args.val_clips):
         LOG.warning(problem)
     first = 'Fix the problem above, then run' if problem else 'Run'
     heading = f'Wrote {len(paths)} option files to {args.folder}{saved}. {first} these commands in order:'
@@ -178,10 +179,8 @@ def _scale_of_pairs(args: argparse.Namespace) -> int | None:
     return None
 
 
-def _check_model_scale(args: argparse.Namespace, scale: int | None) -> None:
-    paired = _scale_of_pairs(args)
-    wanted = paired or (scale if args.scale == 4 else args.scale)
-    if scale and wanted and wanted != scale:
+def _check_model_scale(args: argparse.Namespace, paired: int | None, scale: int) -> None:
+    if (wanted := paired or args.scale) not in (None, scale):
         source = f'The scale {paired} of the pairs' if paired else f'--scale {wanted}'
         other = {2: '--finetune footage_x2', 4: '--finetune basicvsr-reds'}.get(wanted, f'a model of scale {wanted}')
         raise InvalidValueError(
@@ -207,7 +206,7 @@ def _scale_of(gt: Path, lq: Path) -> int:
     return scale
 
 
-def _find_data_problem(path: Path, net: 'nn.Module | None') -> str | None:
+def _find_data_problem(path: Path, net: 'nn.Module | None', val_clips: list[str]) -> str | None:
     """Open the datasets of a generated option file, run the starting model on them, and return the first problem."""
     from dlvr_plugin.core.system import has_usable_gpu
     from dlvr_plugin.data import ClipDataset, ClipTestDataset
@@ -219,7 +218,10 @@ def _find_data_problem(path: Path, net: 'nn.Module | None') -> str | None:
     try:
         ClipDataset({**options['datasets']['train'], 'scale': options['scale']})[0]
         held_out = ClipTestDataset({**options['datasets']['val'], 'scale': options['scale']}).folders
-        if unused := [name for name in options['datasets']['train']['exclude_clips'] if name not in held_out]:
+        excluded = options['datasets']['train']['exclude_clips']
+        if not set(val_clips) <= set(excluded):
+            LOG.warning('--val-clips leaves no other clip for training, so these clips are also trained on.')
+        if unused := [name for name in excluded if name not in held_out]:
             LOG.warning(f'{path} excludes {len(unused)} clip(s) that are too short or too small, such as {unused[0]}.')
         start = check_starting_point(options, net.cuda() if net is not None and has_usable_gpu() else net)
     except UserError as error:
@@ -245,7 +247,7 @@ def _check_flags(args: argparse.Namespace) -> None:
     for flag, is_given in (('--opt', args.opt), ('--import', args.imports)):
         if is_given and args.finetune is None:
             raise InvalidValueError(f'{flag} requires --finetune, because it only applies to a pretrained network.')
-    if args.finetune is None:
+    if args.finetune is None and args.scale is not None:
         _check_scale(args.scale)
     if args.lq and args.degradation:
         raise InvalidValueError('--lq cannot be combined with --degradation. Use only one of them.')
@@ -271,12 +273,10 @@ def _prepare_data(clips: 'Clips', scale: int) -> None:
     for clip in list(store.clips.values())[:3]:
         if problem := describe_unrelated(store, clip):
             LOG.warning(f'{clips.gt / clip.name} {problem}')
-    if len(store.clips) == 1:
-        LOG.warning(f'{clips.gt} has only one clip, so validation will use the training data. Add another clip.')
     store_validation(clips, scale)
 
 
-def _finetune(args: argparse.Namespace, clips: 'Clips') -> 'tuple[dict[Path, str], nn.Module]':
+def _finetune(args: argparse.Namespace, clips: 'Clips', paired: int | None) -> 'tuple[dict[Path, str], nn.Module]':
     """Return the fine-tuning files as ``{path: content}`` and the starting model. Warn about harmful settings."""
     from dlvr_plugin.core.program import project_root
     from dlvr_plugin.options.yaml_reader import read_text
@@ -291,8 +291,9 @@ def _finetune(args: argparse.Namespace, clips: 'Clips') -> 'tuple[dict[Path, str
     check_kind(weights)
     model = load_model(weights, option_file=args.opt, imports=args.imports)
     generator = model.generator
-    _check_model_scale(args, generator.spec.scale if generator.spec else None)
     scale = (generator.spec and generator.spec.scale) or 1
+    if generator.spec is not None:
+        _check_model_scale(args, paired, scale)
     known = known_degradation(weights)
     # Weights for one kind of downsampling would learn another kind, and report that as a gain.
     prefers_known = clips.stored_lq(scale) is None or (clips.lq is None and known and known[0] != 'realistic')

@@ -17,9 +17,11 @@ from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.names import nearest
+from dlvr_plugin.core.platforms import format_command
 from dlvr_plugin.data.clips.clip_store import ClipStore, check_pair
 from dlvr_plugin.data.clips.images import image_bytes, read_size
 from dlvr_plugin.data.preparation.build import prepare_store
+from dlvr_plugin.data.preparation.frame_sources import read_visible
 from dlvr_plugin.data.preparation.items import Processing
 from dlvr_plugin.data.realistic import RealisticDegradation
 from dlvr_plugin.data.realistic.degradation import StoredCopy
@@ -166,6 +168,12 @@ def values_of_clips(
         too_small = []
     chosen = _choose(store, clips.val_clips, sides)
     held_out = chosen if len(store.clips) > len({*chosen, *too_small}) else []
+    if not held_out and not clips.val_clips:
+        raise DataError(
+            f'{gt} has only one clip that suits training, {chosen[0]}, so the validation and the test would score '
+            'the training frames. Add another clip, or move the last frames into a clip folder of their own. To score '
+            f'the training frames on purpose, pass --val-clips {format_command(chosen[0])}.'
+        )
     is_long = any(len(store.clips[key].frames) > val_frames for key in chosen)
     option = '~' if lq else _degradation_option(clips, scale)
     values = {
@@ -184,6 +192,7 @@ def values_of_clips(
         'temporal_metrics': '' if store.has_single_images else _TEMPORAL_METRICS,
         'metrics': _PERCEPTUAL_METRICS if clips.method else '  metrics:',
         'max_frames': f'    max_frames: {val_frames}  # per clip, to keep validation short\n' * is_long,
+        'separation': 'held out from training' if held_out else 'also used for training, so the scores are too good',
         'chosen': f'[{", ".join(map(_escaped, chosen))}]',
     }
     values |= {'val_gt': values['gt'], 'val_lq': values['lq'], 'val_degradation': option}
@@ -233,7 +242,7 @@ def _write_excerpt(store: ClipStore, names: Sequence[str], length: int, root: Pa
         make_folder(root / name)
         for index in range(min(length, len(store.clips[name].frames))):
             path = root / name / f'{index:08d}.png'
-            write_outputs({path: image_bytes(path, store.read(store.clips[name], index))}, sync=False)
+            write_outputs({path: image_bytes(path, read_visible(store, store.clips[name], index))}, sync=False)
 
 
 def _excerpt_roots(clips: Clips) -> tuple[Path, Path]:

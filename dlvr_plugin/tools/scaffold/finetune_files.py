@@ -40,7 +40,6 @@ _DEBLURRING_RECIPE = (
 )
 _FROZEN = '  freeze_g: all_but_reconstruction  # a recurrence that is trained on short samples can diverge\n'
 _FROZEN_STATE = '  freeze_g: [dtb, decoder.f]  # the pretraining does not use the recurrent state\n'
-_FROZEN_NORM = '  freeze_norm_g: true  # small batches would damage any pretrained batch norm statistics\n'
 _STATELESS_LR = '1e-5'  # as in options/published/train_OVD_S_learned.yml
 _FRAMES_OF_IMAGES, _FRAMES_OF_CLIPS = 3, 7  # frames per sample; T also needs the neighboring frames
 
@@ -71,10 +70,9 @@ def find_risks(opt: Mapping[str, Any], clips: Clips, weights: Path, generator: L
     """Yield a warning for each setting of a generated training file that made the images worse in our experiments."""
     train, network = opt['train'], opt['network_g']['type']
     if is_gan_model(weights):
-        lower = f' Lower train.optim_g.lr to {GAN_LR}.' * (train['optim_g']['lr'] > float(GAN_LR))
         yield (
             f'{weights.name} appears to be a GAN model. If its results already look clean, keep it: the learned loss '
-            f'added grain to such a model at the rate {GAN_LR}, and a mosaic at 4e-4 (docs/learned_loss.md).{lower}'
+            f'added grain to such a model at the rate {GAN_LR}, and a mosaic at 4e-4 (docs/learned_loss.md).'
         )
     known, chosen = known_degradation(weights), clips.degradation_at(opt['scale'])
     if known and known[0] == 'realistic' != chosen and clips.lq is None:
@@ -90,11 +88,10 @@ def find_risks(opt: Mapping[str, Any], clips: Clips, weights: Path, generator: L
             'model worse (docs/results_appendix.md). If you have blurred frames, pass them with --lq.'
         )
     if (spec := generator.spec) and spec.is_recurrent and network != 'BasicVSRHead' and 'freeze_g' not in train:
-        can_freeze = has_separate_recurrence(spec)
-        fix = 'Pass --method to train only the reconstruction layers' if can_freeze else 'Test a long clip'
         yield (
             f'This run trains the recurrent layers of {network}. With BasicVSR, short runs of this kind looked worse '
-            f'than the original weights, and short samples made long clips diverge (docs/learned_loss.md). {fix}.'
+            'than the original weights, and short samples made long clips diverge (docs/learned_loss.md). Test a long '
+            'clip.'
         )
     adapts_quickly = network in ('BasicVSR', 'BasicVSRHead') and 'network_t' not in opt
     fewest = _FEWEST_BASICVSR_ITERS if adapts_quickly else _FEWEST_ITERS
@@ -167,7 +164,7 @@ def make_finetuning(
     step = math.lcm(16, scale * spec.multiple)
     smallest = -(-max(32, scale * spec.padded(1)) // step) * step
     network = with_free_center(generator.description['network'])
-    if is_frozen := bool(clips.method) and has_separate_recurrence(spec):  # the checkpoint contains all subnetworks
+    if is_frozen := has_separate_recurrence(spec):  # the checkpoint contains all subnetworks
         network = {key: value for key, value in network.items() if key not in ('spynet_path', 'edvr_path')}
     content = read_checkpoint(weights)
     content = with_basicsr_names(content, generator.net.state_dict()) or content
@@ -183,7 +180,7 @@ def make_finetuning(
         'precision': length.precision,
         'tuning_lr': _STATELESS_LR if is_stateless else _choose_lr(clips, weights, network['type']),
         'recipe': _DEBLURRING_RECIPE * (uses_loss and _is_deblurring(clips, network, scale)),
-        'frozen': _FROZEN * is_frozen + _FROZEN_STATE * is_stateless + _FROZEN_NORM,
+        'frozen': _FROZEN * is_frozen + _FROZEN_STATE * is_stateless,
         'imports': f'imports: {json.dumps(list(imports))}\n' if imports else '',
         'network_g': yaml.safe_dump({'network_g': network}, sort_keys=False, allow_unicode=True),
         'weights': quoted_path(portable_path(weights)),
@@ -215,7 +212,7 @@ def _is_deblurring(clips: Clips, network: Mapping[str, Any], scale: int) -> bool
 
 def _choose_lr(clips: Clips, weights: Path, arch: str) -> str:
     """Return the generator's learning rate in the closest experiment of scripts/benchmarks/quality."""
-    if clips.method and (is_gan_model(weights) or arch == 'RealBasicVSR'):
+    if is_gan_model(weights) or arch == 'RealBasicVSR':
         return GAN_LR
     return '4e-4' if clips.method == 'learned-loss' and arch in ('BasicVSR', 'BasicVSRHead') else '1e-4'
 

@@ -18,7 +18,6 @@ from dlvr_plugin.core.platforms import format_command
 from dlvr_plugin.core.program import project_root
 from dlvr_plugin.data.clips.clip_store import ClipStore
 from dlvr_plugin.options.yaml_reader import read_file
-from dlvr_plugin.runs.checks.loss_options import fitting_ema_decay
 from dlvr_plugin.tools.scaffold.dataset_sections import VALIDATION_FRAMES, Clips, quoted_path, values_of_clips
 from dlvr_plugin.weights.model_zoo import MODELS
 
@@ -115,7 +114,7 @@ class Size:
         precision: The ``amp`` line of the ``train`` section, or an empty string.
         time: The estimated duration, for a comment in the files.
         lr: Learning rate for pretraining the generator.
-        ema_decay: Largest decay of the generator's EMA weights. A short run gets a lower one.
+        ema_decay: Decay of the generator's EMA weights.
         space_lr: Learning rate of both networks during discriminative-space training.
         validations: Number of validation runs during pretraining.
         num_gpu: The value of ``num_gpu`` in the training files.
@@ -140,7 +139,6 @@ class Size:
     def values(self) -> dict[str, str]:
         """Return the values to substitute into the templates."""
         others = {
-            'ema_decay': min(float(self.ema_decay), fitting_ema_decay(self.pretrain_iters or 1)),
             'deformable_groups': self.num_feat // 8,
             'num_conv': self.num_extract_block + self.num_reconstruct_block + 1,
             'space_iters': self.pretrain_iters // 2,
@@ -212,11 +210,10 @@ def fill_in_for_images(file: str, values: Mapping[str, str]) -> str:
 
 def fill_in_learned_loss(file: str, values: Mapping[str, str]) -> str:
     """Return the text of an option file that fine-tunes a network with ``LearnedPerceptualLoss``."""
-    scale, warmup = int(values['scale']), min(int(values['together']) // 10, 20)
+    warmup = min(int(values['together']) // 10, 20)
     offsets = '  dcn_lr_mul: 0.25  # keeps the offsets of the deformable convolutions stable\n'
     defaults = {
         'step': Path(file).stem,
-        'grid_period': str(4 if 4 % scale == 0 else scale),
         'recipe': '',
         'frozen': '',
         'tuning_lr': '1e-4',
@@ -238,7 +235,6 @@ def fill_in(template: str, values: Mapping[str, str]) -> str:
 def _fit_schedule(steps: int, lr: float) -> dict[str, str]:
     """Return the template variables that depend on the number of generator steps."""
     return {
-        'tuning_ema': str(min(fitting_ema_decay(steps), 0.99)),
         'final_lr': f'{lr / 10:g}' if steps < _SHORT_RUN else '1e-6',
         'print_freq': str(min(max(steps // 50 * 10, 10), 100)),
     }

@@ -67,6 +67,10 @@ def test_basicsr_checkpoint_needs_no_option_file(network, method):
     assert main(['options', 'check', str(file), '--force_yml', *(f'datasets:train:{each}' for each in smaller)]) == 0
 
 
+def test_recurrence_is_frozen_without_a_method():
+    assert generate(*pretrained(BASICVSR), *BI)['train']['freeze_g'] == 'all_but_reconstruction'
+
+
 def test_model_name_selects_its_degradation():
     opt = generate(*LOSS, '--finetune', 'footage_x2')
     assert (opt['scale'], opt['datasets']['train']['degradation']['type']) == (2, 'realistic')
@@ -131,7 +135,7 @@ def test_existing_file_takes_precedence_over_a_model_name():
 @pytest.mark.parametrize('degradation', ['BI', 'realistic'])
 def test_photographs_get_the_same_loss_for_each_degradation(degradation):
     loss = generate('--degradation', degradation, gt='GT/a')['train']['perceptual_opt']
-    assert loss == {'type': 'LearnedPerceptualLoss', 'grid_period': 4}
+    assert loss == {'type': 'LearnedPerceptualLoss'}
 
 
 @pytest.mark.parametrize(
@@ -149,14 +153,14 @@ def test_wrong_choice_is_explained_and_nothing_is_written(host_log, flags, named
     [
         (COMPACT, 'net.pth', LOSS, 1e-4, []),
         (COMPACT, '4x_BSRGAN.pth', LOSS, 4e-5, ['be a GAN']),
-        (COMPACT, 'realesr-general-x4v3.pth', (), 1e-4, ['be a GAN', 'optim_g.lr', '--degradation realistic']),
-        (BASICVSR, 'net.pth', (), 1e-4, ['recurrent']),
+        (COMPACT, 'realesr-general-x4v3.pth', (), 4e-5, ['be a GAN', '--degradation realistic']),
+        (BASICVSR, 'net.pth', (), 1e-4, []),
         (BASICVSR, 'net.pth', LOSS, 4e-4, []),
     ],
 )
 def test_harmful_setup_causes_a_warning(host_log, network, name, flags, lr, expected):
     assert generate(*pretrained(network, name), *BI, *flags)['train']['optim_g']['lr'] == lr
-    parts = ('be a GAN', 'optim_g.lr', '--degradation realistic', 'recurrent')
+    parts = ('be a GAN', '--degradation realistic', 'recurrent')
     assert [part for part in parts if part in ' '.join(host_log)] == expected
 
 
@@ -240,12 +244,10 @@ def test_stored_bicubic_frames_do_not_replace_the_known_degradation():
 
 
 @pytest.mark.parametrize('method', ['learned-loss', 'paper'])
-def test_short_run_keeps_the_statistics_and_has_a_fast_ema(method):
+def test_short_run_has_a_short_warmup_and_keeps_learning(method):
     train = generate(*pretrained(COMPACT), *BI, '--method', method, '--hours', '0.00001')['train']
-    assert train['freeze_norm_g']
     assert train.get('warmup_iter', 0) <= train['total_iter'] / 10
     assert train['scheduler']['eta_min'] == pytest.approx(train['optim_g']['lr'] / 10)
-    assert 0 < train['ema_decay'] ** (train['total_iter'] - train.get('init_t_iters', 0)) < 1e-6
 
 
 @pytest.mark.parametrize(('hours', 'batch', 'frames'), [('0.15', 1, 3), ('2', 2, 3), ('24', 4, 7)])

@@ -49,10 +49,15 @@ def test_generated_option_files_are_valid(here, capsys):
     assert read_options(here / 'mine/3_test.yml')['path']['pretrain_network_g'].split('/')[1] == opt['name']
 
 
-def test_single_clip_with_small_frames_is_supported(here, host_log, capsys):
+def test_single_clip_with_small_frames_must_be_named_for_validation(here, host_log, capsys):
     make_clip(here / 'small' / '0', 13, (40, 40))
-    assert main(['options', 'new', 'mine', '--gt', 'small']) == 0
-    assert 'only one clip' in host_log[-1]
+    assert main(['options', 'new', 'mine', '--gt', 'small']) == 1
+    make_clip(here / 'small' / 'flash', 2, (40, 40))  # too short to train on
+    assert main(['options', 'new', 'mine', '--gt', 'small']) == 1
+    assert '--val-clips 0' in host_log[-1]
+    assert not (here / 'mine').exists()
+    assert main(['options', 'new', 'mine', '--gt', 'small', '--val-clips', '0']) == 0
+    assert 'also used for training' in (here / 'mine/3_test.yml').read_text()
     space = here / 'mine/2_discriminative_space.yml'
     assert main(['options', 'check', str(space)]) == 1
     assert capsys.readouterr().out.count('problem') == 1  # only the weights from step 1 are missing
@@ -237,8 +242,8 @@ def test_unsupported_scale_error_suggests_finetune_flag(here, host_log):
 @pytest.mark.parametrize(
     ('scale', 'flags', 'code', 'text'),
     [
-        (2, ['--scale', '4'], 0, 'Using the scale 2 of the pairs'),
-        (2, ['--scale', '3'], 0, 'Ignoring --scale 3'),
+        (2, ['--scale', '2'], 0, 'frames are read from small'),
+        (2, ['--scale', '4'], 1, 'have scale 2'),
         (8, [], 1, 'The scale of the pairs must be between'),
     ],
 )

@@ -36,7 +36,7 @@ datasets:
     dataroot_gt: $val_gt
     dataroot_lq: $val_lq
     degradation: $val_degradation
-    clips: $chosen  # held out from training
+    clips: $chosen  # $separation
 ${max_frames}    num_frame: $test_frames
     padding: $padding
 

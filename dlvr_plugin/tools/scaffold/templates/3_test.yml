@@ -14,7 +14,7 @@ datasets:
     dataroot_gt: $val_gt
     dataroot_lq: $val_lq
     degradation: $val_degradation
-    clips: $chosen  # held out from training
+    clips: $chosen  # $separation
     num_frame: $test_frames
     padding: $padding
 

@@ -36,7 +36,7 @@ datasets:
     dataroot_gt: $val_gt
     dataroot_lq: $val_lq
     degradation: $val_degradation
-    clips: $chosen  # held out from training
+    clips: $chosen  # $separation
 ${max_frames}    num_frame: $test_frames
     padding: $padding
 
@@ -50,7 +50,7 @@ path:
   resume_state: ~
 
 train:
-$precision$frozen  ema_decay: $tuning_ema
+$precision$frozen  ema_decay: 0.99
   optim_g:
     type: Adam
     lr: !!float $tuning_lr

@@ -34,7 +34,7 @@ datasets:
     dataroot_gt: $val_gt
     dataroot_lq: $val_lq
     degradation: $val_degradation
-    clips: $chosen  # held out from training
+    clips: $chosen  # $separation
 ${max_frames}    num_frame: $test_frames
 
 $network_g
@@ -44,7 +44,7 @@ path:
   resume_state: ~
 
 train:
-$precision$frozen  ema_decay: $tuning_ema
+$precision$frozen  ema_decay: 0.99
   optim_g:
     type: Adam
     lr: !!float $tuning_lr
@@ -59,8 +59,7 @@ $schedule  pixel_opt:
     type: L1Loss
     loss_weight: 1.0
   perceptual_opt:
-    type: LearnedPerceptualLoss
-    grid_period: $grid_period$recipe
+    type: LearnedPerceptualLoss$recipe
 
 val:
   val_freq: $val_freq
