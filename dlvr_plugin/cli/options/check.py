@@ -69,7 +69,9 @@ def run(args: argparse.Namespace) -> int:
     return code
 
 
-def _dry_run_errors(document: 'Document', root: Path, warnings: list[str]) -> list['OptionsError']:
+def _dry_run_errors(
+    document: 'Document', root: Path, warnings: list[str], *, is_retry: bool = False
+) -> list['OptionsError']:
     """Validate an option file with a dry run, return the errors, and add mismatched weights or pairs to ``warnings``.
 
     Pretrained weights may not exist yet if they are produced by an earlier training stage. If that is the only error,
@@ -87,9 +89,10 @@ def _dry_run_errors(document: 'Document', root: Path, warnings: list[str]) -> li
             warnings += [f'{document.name}: {key} is left to the model, whose code reads this key.' for key in left]
     except OptionsError as error:
         keys = [each.key for each in error.problems]
-        if not keys or not all(str(key[-1]).startswith('pretrain_network') for key in keys):
+        if is_retry or not keys or not all(str(key[-1]).startswith('pretrain_network') for key in keys):
             return [error]
         for key in keys:
             document.set(key, None, document.place(key))
-        return [error, *_dry_run_errors(document, root, warnings)]
+        document.value['allow'] = [*(document.value.get('allow') or ()), 'random_weights']
+        return [error, *_dry_run_errors(document, root, warnings, is_retry=True)]
     return []
