@@ -369,7 +369,7 @@ class RealisticOptions:
         shake: Motion blur from camera shake, applied before both rounds. None disables it.
         first: The first round of degradations. None disables it.
         second: The second round of degradations. None disables it.
-        last: The final resize, sinc filter and compression.
+        last: The final resize, sinc filter and compression. None keeps only the resize to the output size.
     """
 
     type: Literal['realistic'] = 'realistic'

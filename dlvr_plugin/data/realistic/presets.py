@@ -246,6 +246,8 @@ def _merged(options: _Options, given: Any, name: str) -> _Options:
             values[key] = _merged(value, {}, where)
         elif value is not None:
             values[key] = _merged(section() if old is None or issubclass(section, Weights) else old, value, where)
+        elif section is LastOptions:  # the resize to the output size cannot be disabled
+            values[key] = dataclasses.replace(old, sinc=None, jpeg=None, video=None)
         elif type(None) not in get_args(declared[key]):  # the section is required, so ~ means the preset's value
             values[key] = _merged(old, {}, where)
     _check(merged := declaring(**values), name)

@@ -44,8 +44,14 @@ def test_stage_added_to_preset_uses_defaults():
     assert read(preset='dvd', first={'jpeg': {}}).first.jpeg == JpegOptions()
 
 
+@pytest.mark.parametrize('preset', PRESETS)
+def test_null_last_stage_keeps_only_the_resize(preset):
+    last = read(preset=preset, last=None).last
+    assert (last.sinc, last.jpeg, last.video, last.modes) == (None, None, None, PRESETS[preset].last.modes)
+
+
 def test_null_required_section_falls_back_to_preset():
-    assert read(preset='phone', last=None, first={'blur': {'kinds': None}}) == PRESETS['phone']
+    assert read(preset='phone', first={'blur': {'kinds': None}}) == PRESETS['phone']
 
 
 @pytest.mark.parametrize(
