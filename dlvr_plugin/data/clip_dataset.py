@@ -22,7 +22,7 @@ from dlvr_plugin.core.registries import DATASET_REGISTRY, register_in
 from dlvr_plugin.data.any_degradation import AnyDegradation, log_degradation, read_degradation
 from dlvr_plugin.data.clip_lists import check_listed, read_clip_names
 from dlvr_plugin.data.clips.clip_store import Clip, ClipStore, check_gaps, check_pair, read_meta_info
-from dlvr_plugin.data.clips.provenance import check_ground_truth, find_restored, log_restored
+from dlvr_plugin.data.clips.provenance import check_ground_truth, skip_restored
 from dlvr_plugin.data.degradations import Degradation
 from dlvr_plugin.data.realistic import RealisticDegradation
 from dlvr_plugin.data.realistic.options import RealisticOptions
@@ -54,6 +54,8 @@ class ClipDatasetOptions:
         io_backend: Storage backend for the frames, disk or lmdb.
         meta_info_file: File that lists the clips to use, one 'clip frames (h,w,c)' line per clip. None uses all clips.
         exclude_clips: Clips to exclude, such as clips held out for validation.
+        skip_restored: Whether to skip outputs of dlvr restore that lie among the original clips. Outputs that
+            meta_info_file lists, or that have low-quality frames in dataroot_lq, are always used.
         num_frame: Number of frames per sample.
         gt_frames: Return the ground truth for all frames, or only for the middle frame as BasicSR's sliding-window
             models expect. With middle and a num_frame of 1, lq is also a single image, as single-image models expect.
@@ -79,6 +81,7 @@ class ClipDatasetOptions:
     io_backend: Annotated[Mapping[str, Any], Built('io_backend')]
     meta_info_file: str | Path | None = None
     exclude_clips: Sequence[str | int] | None = None
+    skip_restored: bool = True
     num_frame: Annotated[int, POSITIVE]
     gt_frames: GTFrames = 'all'
     gt_size: Annotated[int, POSITIVE]
@@ -171,9 +174,9 @@ class ClipDataset(Dataset):
         self.num_frame, self.gt_frames = options.num_frame, options.gt_frames
         is_lmdb = options.io_backend.get('type') == 'lmdb'
         self.gt_store = ClipStore(options.dataroot_gt, is_lmdb=is_lmdb)
-        # Skipping these clips would change the samples of a resumed run.
-        log_restored(self.gt_store.root, find_restored(self.gt_store.root)[0])
         self.lq_stores = [ClipStore(root, is_lmdb=is_lmdb) for root in options.lq_roots]
+        if options.skip_restored:
+            self._skip_restored()
         for store in self.lq_stores:
             check_ground_truth(self.gt_store.root, store.root)
             store.name_images_like(self.gt_store.clips)
@@ -187,6 +190,12 @@ class ClipDataset(Dataset):
     @property
     def _name(self) -> str:
         return str(self.opt.get('name', type(self).__name__))
+
+    def _skip_restored(self) -> None:
+        root, file = self.gt_store.root, self.options.meta_info_file
+        wanted = [*read_meta_info(file)] if file else [name for store in self.lq_stores for name in store.clips]
+        if skipped := skip_restored(root, wanted, [*map(str, self.options.exclude_clips or ())]):
+            self.gt_store = ClipStore(root, is_lmdb=self.gt_store.is_lmdb, without=skipped)
 
     def _read_degradation(self) -> AnyDegradation | None:
         options: Any = self.options.degradation

@@ -104,9 +104,14 @@ def test_restored_ground_truth_with_a_result_is_used_with_a_warning(host_log, ca
     assert 'outputs of dlvr restore: a_x2' in capsys.readouterr().out
 
 
-def test_test_sets_skip_restored_clips_and_training_sets_warn(host_log):
+def test_datasets_skip_restored_clips_unless_they_are_asked_for(host_log):
     restore('clips')
     options = dataset_options(Path('clips'), gt_size=32)
     assert ClipTestDataset(options).folders == ['a']
-    ClipDataset(options)
+    assert list(ClipDataset(options).clips) == ['a']
+    assert not any('as source clips' in line for line in host_log)
+    everything = ClipDataset({**options, 'skip_restored': False}).clips
+    assert list(everything) == ['a', 'a_x2']
+    Path('meta.txt').write_text(f'a_x2 {len(everything["a_x2"].frames)} (64,64,3)\n')
+    assert list(ClipDataset({**options, 'meta_info_file': 'meta.txt'}).clips) == ['a_x2']
     assert any('as source clips: a_x2' in line for line in host_log)

@@ -1,5 +1,6 @@
 """Recognizes where frames came from: the ground truth of a prepared dataset, and outputs of ``dlvr restore``."""
 
+import logging
 import os
 import re
 from collections.abc import Collection, Iterator, Sequence
@@ -196,7 +197,7 @@ def skip_restored(root: Path, clips: Collection[str] = (), excluded: Collection[
 def log_restored(root: Path, restored: Collection[Path], skipped: Collection[Path] = ()) -> None:
     """Log the outputs of ``dlvr restore`` that are skipped, and warn about the outputs that are used as a source."""
     if skipped:
-        log_once(f'Skipping outputs of dlvr restore in {root}: {list_below(root, skipped)}.')
+        log_once(f'Skipping outputs of dlvr restore in {root}: {list_below(root, skipped)}.', logging.INFO)
     if used := set(restored).difference(skipped):
         log_once(
             f'{root}: using outputs of dlvr restore as source clips: {list_below(root, used)}. They contain the '
