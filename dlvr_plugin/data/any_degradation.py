@@ -7,6 +7,7 @@ from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InvalidTypeError
 from dlvr_plugin.data.degradations import Degradation
 from dlvr_plugin.data.realistic import RealisticDegradation
+from dlvr_plugin.data.realistic.presets import read_options
 
 AnyDegradation = Degradation | RealisticDegradation
 
@@ -25,7 +26,8 @@ def read_degradation(options: str | Mapping[str, Any], *, scale: int, name: str 
         raise InvalidTypeError(f'{name} must be a type name or a section with a type key, got {options!r}.')
     section = {'type': options} if isinstance(options, str) else options
     if section.get('type') == 'realistic':
-        return RealisticDegradation.from_options(section, scale=scale, name=name)
+        # Unlike from_options, this leaves unused options to the checks of the run, which can allow them.
+        return RealisticDegradation(options=read_options(section, name), scale=scale)
     return Degradation.from_options(section, scale=scale, name=name)
 
 

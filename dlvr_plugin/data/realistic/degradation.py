@@ -13,11 +13,13 @@ import torch
 from torch import Tensor
 
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.data.clips.clip_folders import log_once
 from dlvr_plugin.data.degradations import round_to_eight_bits, to_frames, to_images
 from dlvr_plugin.data.realistic.drawn_stages import Draw, RandomSource, draw_stages
 from dlvr_plugin.data.realistic.options import RealisticOptions
 from dlvr_plugin.data.realistic.presets import read_options
 from dlvr_plugin.data.realistic.stages import Place, Stage
+from dlvr_plugin.data.realistic.unused_options import find_unused
 
 _LONGEST_RUN, _SHORTEST_RUN = 24, 6
 _MAX_PIXELS = 2**24  # per run: 200 MB as float32 RGB, and a chain holds a few such tensors at a time
@@ -84,10 +86,15 @@ class RealisticDegradation:
         """Build the degradation from an option section. Each key in the section overrides the preset's value.
 
         Raises:
-            InvalidValueError: A key is unknown, a value is out of range, or a codec is unavailable.
+            InvalidValueError: A key is unknown or has no effect, a value is out of range, or a codec is unavailable.
             InvalidTypeError: A value has the wrong type.
         """
-        return cls(options=read_options(section, name), scale=scale)
+        options = read_options(section, name)
+        for unused in find_unused(section, options, name):
+            if unused.is_certain:
+                raise InvalidValueError(unused.message)
+            log_once(unused.message)
+        return cls(options=options, scale=scale)
 
     @property
     def margin(self) -> int:

@@ -1,14 +1,18 @@
-"""Builds datasets after checking that the data has the layout that BasicSR's dataset classes expect.
+"""Builds the datasets of both entry points, and checks that the data has the layout that BasicSR's classes expect.
 
 BasicSR's datasets compute frame numbers instead of listing files, and pair LQ and GT frames by position. Without these
 checks, mismatched data could crash a run after hours, or outputs could be compared with the wrong ground-truth frames.
+
+The checks inspect the built dataset, because the plugin's own readers list a folder differently. Those readers only
+explain why a dataset could not be built.
 """
 
 import os
 import re
 import weakref
-from collections.abc import Callable, Mapping, Sized
-from functools import lru_cache
+from collections.abc import Callable, Iterator, Mapping, Sized
+from contextlib import suppress
+from functools import lru_cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -16,53 +20,102 @@ from basicsr.data import build_dataset
 from basicsr.utils import scandir
 
 from dlvr_plugin.core.basicsr_api import get_logger
-from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.core.filesystem.regular_files import check_regular, read_list
+from dlvr_plugin.core.errors import DataError, InvalidValueError, UserError
+from dlvr_plugin.core.filesystem.regular_files import check_regular
+from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.program import RUN_RESOURCES
 from dlvr_plugin.data.clip_lists import pads_beyond
 from dlvr_plugin.data.clips.clip_folders import list_some
 from dlvr_plugin.data.clips.clip_store import ClipStore, check_pair, read_meta_info, release_lmdbs
+from dlvr_plugin.options.capabilities import capabilities_of
+from dlvr_plugin.runs.checks import computed_names, data_leaks, frame_lists
+from dlvr_plugin.runs.checks.dataset_options import LIST_OPTIONS, check_unused_options
 
-_REDS_LENGTH = 100
-_REDS_PARTITIONS = {'REDS4': {'000', '011', '015', '020'}, 'official': set(map(str, range(240, 270)))}
+BUILD_ERRORS = (LookupError, TypeError, AttributeError, AssertionError, ValueError, OSError, RuntimeError)
 _PATH_KEYS = ('dataroot', 'meta_info')
 _TEST_SET_NAMES = ('vid4', 'reds4', 'redsofficial')
+_Build = Callable[[Mapping[str, Any]], Any]
 
 
-def build_checked_dataset(options: Mapping[str, Any]) -> Any:
-    """Check that the files on disk match the dataset options, and build the dataset.
+def build_checked_dataset(
+    options: Mapping[str, Any], opt: Mapping[str, Any] | None = None, build: _Build = build_dataset
+) -> Any:
+    """Build a dataset, order its frames by number, and check it against the files and the run's options ``opt``.
+
+    Custom classes, and runs that use nothing of the plugin, keep their order. Their mistakes are only warnings, unless
+    the dataset cannot be built, is an empty test set, or pairs a clip with the ground truth of another.
 
     Raises:
         DataError: The files that the section refers to are unusable.
         InvalidValueError: An option does not match the data.
         Exception: Any error raised by BasicSR's dataset classes.
     """
-    check_layout(options)
-    return build_paired(build_dataset, options)
+    opt = opt or {}
+    try:
+        dataset = _build_paired(build, options)
+    except BUILD_ERRORS as error:
+        if not isinstance(error, InvalidValueError) and (problem := _find_layout_problem(options)):
+            raise problem from error
+        raise
+    for check in _checks_of(opt, options, dataset):
+        try:
+            check()
+        except UserError as error:
+            if capabilities_of(opt).uses_plugin:
+                raise
+            get_logger().warning(f'{options.get("name")}: {error}')
+        except Exception as error:  # a script does not validate its options, and custom code has other attributes
+            get_logger().info(f'A check of the dataset {options.get("name")} is skipped: {error!r:.200}')
+    return dataset
 
 
-def check_layout(options: Mapping[str, Any]) -> None:
-    """Raise UserError if the files do not have the layout that one of BasicSR's dataset classes expects."""
-    if (check := _CHECKS.get(options['type'])) is not None:
-        check(options)
+def _checks_of(opt: Mapping[str, Any], options: Mapping[str, Any], dataset: Any) -> Iterator[Callable[[], None]]:
+    kind, is_known, is_test = type(dataset).__name__, is_known_code(type(dataset)), _is_test(options)
+    if frame_lists.lists_clips(dataset):
+        yield partial(frame_lists.check_clip_counts, opt, options, dataset, is_known=is_known)
+        yield partial(frame_lists.order_frames, opt, dataset, is_known=is_known)
+    if kind in computed_names.REDS_DATASETS:
+        yield partial(data_leaks.check_partition, opt, options, dataset, is_known=is_known)
+    if not is_known:
+        return
+    yield partial(check_unused_options, opt, options, dataset)
+    if kind in computed_names.REDS_DATASETS:
+        yield partial(computed_names.check_reds_samples, options, dataset)
+    if frame_lists.lists_clips(dataset):
+        yield partial(frame_lists.check_readable, options, dataset)
+        yield partial(frame_lists.check_frame_numbers, opt, options, dataset)
+    yield partial(computed_names.check_files, opt, options, dataset)
+    if is_test:
+        yield partial(data_leaks.check_test_clips, opt, options, dataset)
+        if kind in LIST_OPTIONS and not options.get(LIST_OPTIONS[kind]) and capabilities_of(opt).uses_plugin:
+            yield partial(frame_lists.order_images, dataset)
 
 
-def pairs_by_position(options: Mapping[str, Any]) -> bool:
-    """Return True for BasicSR's video test datasets, which pair the n-th input folder with the n-th ground truth."""
-    return _CHECKS.get(options.get('type', '')) is _check_test_clips
+def _is_test(options: Mapping[str, Any]) -> bool:
+    return bool(options.get('phase', 'train') != 'train')
 
 
-def build_paired(build: Callable[[Mapping[str, Any]], Any], options: Mapping[str, Any]) -> Any:
+def _find_layout_problem(options: Mapping[str, Any]) -> UserError | None:
+    with suppress(KeyError, TypeError, AttributeError, OSError):  # another class, or options that are not validated
+        try:
+            _EXPLANATIONS[options['type']](options)
+        except UserError as error:
+            return error
+    return None
+
+
+def _build_paired(build: _Build, options: Mapping[str, Any]) -> Any:
     """Build a dataset. Raise DataError if it is an empty test set, or pairs a clip with another clip's ground truth."""
-    if pairs_by_position(options) and options.get('meta_info_file', '') is None:  # BasicSR would try to open None
+    is_of_clips = _EXPLANATIONS.get(options.get('type', '')) is _check_test_clips
+    if is_of_clips and options.get('meta_info_file', '') is None:  # BasicSR would try to open None
         options = {key: value for key, value in options.items() if key != 'meta_info_file'}
     dataset = build(options)
     if hasattr(dataset, '__dict__'):
         RUN_RESOURCES.callback(_close_lmdbs, weakref.ref(dataset))
-    if options.get('phase', 'train') != 'train' and isinstance(dataset, Sized) and not len(dataset):
+    if _is_test(options) and isinstance(dataset, Sized) and not len(dataset):
         paths = [f'{key} ({value})' for key, value in options.items() if value and key.startswith(_PATH_KEYS)]
         raise DataError(f'The dataset {options.get("name")} is empty. Check {" and ".join(paths) or "its options"}.')
-    if any(each.__name__ == 'VideoTestDataset' for each in type(dataset).__mro__):
+    if frame_lists.lists_clips(dataset):
         _check_partners(info := getattr(dataset, 'data_info', {}))
         _check_clip_names(info)
     return dataset
@@ -123,53 +176,6 @@ def _cores_of(names: frozenset[str]) -> dict[str, tuple[str, ...]]:
     return dict(zip(names, cores, strict=True))
 
 
-def _check_reds(options: Mapping[str, Any]) -> None:
-    """Check that every sampled clip has at least 100 frames and is at least as large as the crop size.
-
-    ``REDSDataset`` and ``REDSRecurrentDataset`` assume both without checking.
-    """
-    kind, num_frame, gt_size = (options[name] for name in ('type', 'num_frame', 'gt_size'))
-    if (kind, num_frame) == ('REDSRecurrentDataset', 1):
-        raise InvalidValueError(f'num_frame must be at least 2 for {kind}, got 1. For single frames, use ClipDataset.')
-    step = max(options.get('interval_list') or [1])
-    reach = (num_frame - 1) * step + 1 if kind == 'REDSDataset' else num_frame * step
-    if reach > _REDS_LENGTH:
-        raise InvalidValueError(
-            f'num_frame is too large: {num_frame} frames with a frame interval of {step} span {reach} frames, but '
-            f'{kind} assumes a clip length of {_REDS_LENGTH} frames.'
-        )
-    held_out = _REDS_PARTITIONS.get(options.get('val_partition', ''), set())
-    samples_held_out = kind == 'REDSRecurrentDataset' and bool(options.get('test_mode'))
-    clips = read_meta_info(options['meta_info_file'])
-    if leaked := [clip for clip in clips if clip not in held_out and re.split(r'\D', clip)[0] in held_out]:
-        get_logger().warning(
-            f'val_partition: {options["val_partition"]} matches only exact names, and does not hold out {len(leaked)} '
-            f'parts of its test clips, such as {leaked[0]}. Remove them from {options["meta_info_file"]}.'
-        )
-    for clip, (length, size) in clips.items():
-        if (clip in held_out) != samples_held_out:
-            continue
-        if length < _REDS_LENGTH:
-            raise DataError(
-                f'Clip {clip} has {length} frames, but {kind} requires {_REDS_LENGTH}. Use type: ClipDataset instead.'
-            )
-        if min(size) < gt_size:
-            raise InvalidValueError(
-                f'gt_size must be at most {min(size)}, got {gt_size}. The frames of clip {clip} are only '
-                f'{size[0]}x{size[1]} pixels (h x w).'
-            )
-
-
-def _check_vimeo(options: Mapping[str, Any]) -> None:
-    """Warn about a line that is not a sequence. The dataset fails only when it samples that line."""
-    for number, line in read_list(file := options['meta_info_file']).items():
-        if line.split(' ')[0].count('/') != 1:
-            get_logger().warning(
-                f'{file}:{number}: expected a sequence such as 00001/0001, got {line[:60]!r}. Remove it.'
-            )
-            return
-
-
 def _check_test_clips(options: Mapping[str, Any]) -> None:
     """Check that the LQ and GT test clips match and have enough frames for ``num_frame`` and the padding mode."""
     if options['name'].lower() not in _TEST_SET_NAMES:
@@ -197,10 +203,7 @@ def _check_test_clips(options: Mapping[str, Any]) -> None:
         _check_clip_pair(gt_store, lq_store, clip)
         length = len(gt_store.clips[clip].frames)
         if padding and num_frame % 2 and pads_beyond(length, num_frame, padding):
-            raise InvalidValueError(
-                f'num_frame is too large: clip {clip} has only {length} frames, which is too short for a window of '
-                f'{num_frame} frames with the padding mode {padding}. Reduce num_frame or set padding: replicate.'
-            )
+            raise frame_lists.too_short(clip, length, options)
 
 
 def _check_clip_pair(gt_store: ClipStore, lq_store: ClipStore, clip: str) -> None:
@@ -239,13 +242,9 @@ def _check_pair_names(options: Mapping[str, Any]) -> None:
         )
 
 
-_CHECKS: dict[str, Callable[[Mapping[str, Any]], None]] = {
+_EXPLANATIONS: dict[str, Callable[[Mapping[str, Any]], None]] = {
     'PairedImageDataset': _check_pair_names,
     'RealESRGANPairedDataset': _check_pair_names,
-    'REDSDataset': _check_reds,
-    'REDSRecurrentDataset': _check_reds,
-    'Vimeo90KDataset': _check_vimeo,
-    'Vimeo90KRecurrentDataset': _check_vimeo,
     'VideoTestDataset': _check_test_clips,
     'VideoTestDUFDataset': _check_test_clips,
     'VideoRecurrentTestDataset': _check_test_clips,

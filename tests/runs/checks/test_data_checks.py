@@ -68,7 +68,8 @@ def reds_options(clip_root, meta):
         ('000 6 (64,80,3)\n001 7 (64,80,3)\n', {}, '001 has 7'),  # 000 is held out
         ('240 6 (64,80,3)\n000 7 (64,80,3)\n', {'val_partition': 'official'}, '000 has 7'),
         ('001 seven\n', {}, 'meta.txt, line 1'),
-        ('001 100 (64,80,3)\n', {'gt_size': 96}, 'gt_size: must be at most 64.*001.*64x80'),
+        ('001 100 (64,80,3)\n', {'gt_size': 96, 'num_frame': 1}, 'gt_size: must be at most 64.*001.*64x80'),
+        ('001 100 (64,80,3)\n', {}, '001 lacks the files 00000007.png'),
         ('001 100 (64,80,3)\n', {'interval_list': [60]}, 'num_frame: .*interval.* 60'),
     ],
 )

@@ -7,7 +7,7 @@ import pytest
 from basicsr.data import build_dataset
 
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.runs.checks.dataset_layout import check_layout
+from dlvr_plugin.runs.checks.dataset_layout import build_checked_dataset
 from tests.helpers import video_test_set
 from tests.options.checking import lines, refusal
 
@@ -84,7 +84,7 @@ def test_empty_image_set_is_rejected(opt, pipeline, tmp_path, kind):
 
 
 @pytest.mark.parametrize('suffix', ['', '_x4'])
-def test_script_only_warns_if_the_clips_are_paired_correctly(opt, pipeline, clip_root, tmp_path, host_log, suffix):
+def test_plain_run_only_warns_if_the_clips_are_paired_correctly(opt, pipeline, clip_root, tmp_path, host_log, suffix):
     opt['datasets']['test_1']['meta_info_file'] = opt['val']['metrics'] = None
     shutil.rmtree(clip_root / 'X4/002')
     for clip in ('000', '001'):
@@ -121,7 +121,11 @@ def test_malformed_meta_line_is_named(tmp_path, line):
         build_dataset({'type': 'REDSDataset', 'num_frame': 3, 'meta_info_file': str(file), **roots})
 
 
-def test_title_row_in_a_vimeo_list_is_named(tmp_path, host_log):
-    (file := tmp_path / 'meta.txt').write_text('clip frames shape\n00001/0001 7 (256,448,3)\n')
-    check_layout({'type': 'Vimeo90KDataset', 'meta_info_file': str(file)})
-    assert f'{file}:1:' in host_log[-1]
+@pytest.mark.parametrize('text', ['clip frames shape\n00001/0001 7 (256,448,3)\n', '00001/0001\n'])
+def test_malformed_line_in_a_vimeo_list_is_named(tmp_path, text):
+    (file := tmp_path / 'meta.txt').write_text(text)
+    options = {'name': 'a', 'type': 'Vimeo90KDataset', 'meta_info_file': str(file), 'io_backend': {'type': 'disk'}}
+    with pytest.raises(DataError, match=f"meta.txt must have lines .*starts with '{text[:4]}"):
+        build_checked_dataset(
+            {**options, 'dataroot_gt': '.', 'dataroot_lq': '.', 'num_frame': 7, 'random_reverse': False}
+        )
