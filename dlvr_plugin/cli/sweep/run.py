@@ -81,7 +81,7 @@ def run(args: argparse.Namespace) -> int:
     from dlvr_plugin.tools.sweep.cluster import ClusterJobs
     from dlvr_plugin.tools.sweep.live_table import LiveTable
     from dlvr_plugin.tools.sweep.recorded_runs import join_recorded
-    from dlvr_plugin.tools.sweep.run_state import review_scores, write_option_file
+    from dlvr_plugin.tools.sweep.run_state import check_starts, review_scores, write_option_file
     from dlvr_plugin.tools.sweep.scheduler import RunProcess, Scheduler, find_gpus, slot_environment
     from dlvr_plugin.tools.sweep.sweep_file import read_sweep_file
     from dlvr_plugin.tools.sweep.sweep_folder import find_sweep, write_sweep
@@ -103,16 +103,20 @@ def run(args: argparse.Namespace) -> int:
         read_sweep_file(args.file, args.force_yml), project_root(), lpips_random_weights=args.lpips_random_weights
     )
     chosen = _choose(plan, args.only)
-    check_plan(plan, [run.name for _, run in chosen], runs_here=jobs is None)
+    names = [each.name for _, each in chosen]
+    check_plan(plan, names, runs_here=jobs is None)
     if args.dry_run:
-        _show_plan(join_recorded(plan.sweep), chosen, others)
+        sweep = join_recorded(plan.sweep)
+        check_starts(sweep, names)
+        _show_plan(sweep, chosen, others)
         return 0
     folder = plan.sweep.folder
     advice = 'Wait for the running sweep to finish, or stop it. Instead of a job array, use --cluster slurm.'
     with FolderLock(lock_inside(folder), folder, advice):
         sweep = join_recorded(plan.sweep)
+        check_starts(sweep, names)
         write_sweep(sweep)
-        review_scores(sweep, {each.name for _, each in chosen})
+        review_scores(sweep, names)
         _reuse(sweep, chosen, others)
         for _, each in chosen:
             if each.trains:

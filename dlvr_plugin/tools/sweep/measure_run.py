@@ -26,10 +26,12 @@ from dlvr_plugin.tools.scoring.evaluation_file import Evaluation
 from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
 from dlvr_plugin.tools.sweep.check_plan import load_network
 from dlvr_plugin.tools.sweep.run_state import (
+    Fingerprints,
     checkpoints_to_measure,
     dataset_options,
     has_stage,
     mark_stage,
+    record_start,
     results_folder,
     test_options,
     write_option_file,
@@ -56,6 +58,7 @@ def measure_run(sweep: Sweep, name: str, restore: Callable[[Path], object]) -> N
     case, run = found[0]
     folder = sweep.metrics_file(run).parent
     with FolderLock(lock_inside(folder), folder):
+        record_start(sweep, run, Fingerprints())
         iterations = checkpoints_to_measure(sweep, run)
         for iteration in iterations:
             if has_stage(sweep, case, run, iteration, 'measured'):

@@ -3,7 +3,7 @@
 import copy
 import os
 import sys
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache
@@ -13,10 +13,11 @@ from typing import Any, Literal
 import yaml
 
 from dlvr_plugin.core.basicsr_api import get_logger
-from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.files import write_atomic
 from dlvr_plugin.core.filesystem.folder_lock import lock_beside, lock_inside
 from dlvr_plugin.core.filesystem.regular_files import hash_file, read_json, read_list
+from dlvr_plugin.core.mistakes import is_allowed, with_opt_out
 from dlvr_plugin.data.clips.provenance import find_restored, not_named
 from dlvr_plugin.data.clips.store_writer import stamp_files
 from dlvr_plugin.data.preparation.source_files import SourceFiles
@@ -27,11 +28,13 @@ from dlvr_plugin.tools.scoring.compared_clips import EvaluatedClips, check_remai
 from dlvr_plugin.tools.scoring.evaluation_file import GROUND_TRUTH, read_content, read_evaluation
 from dlvr_plugin.tools.scoring.parts import digest_of
 from dlvr_plugin.tools.sweep.sweep_folder import Case, Run, Sweep
+from dlvr_plugin.weights.training_state import states_in
 
 _Found = tuple[str, Callable[[], str]]  # a stamp of names, sizes and times, and a function that hashes the content
 Stage = Literal['restoring', 'restored', 'measured']
 _STAGES = 'stages.json'
 _INPUTS = 'inputs'  # the key of the fingerprints in that file
+_WEIGHTS = ('.pth', '.pt', '.ckpt', '.safetensors')
 _UNHASHED = ('all_checkpoints', 'averaged')  # evaluation settings that do not invalidate existing results
 
 
@@ -210,9 +213,74 @@ def has_current_scores(sweep: Sweep, case: Case, run: Run, iteration: int | None
     reason = find_change(sweep, run, iteration, seen)
     if stages and stages.get('measured') != _digest(sweep, case, run, iteration, 'measured'):
         reason = reason or 'the run was restarted or its settings have changed'
+    if reason is None and not is_allowed(run.options or {}, 'changed_options'):
+        reason = find_changed_start(sweep, run, seen)
     if reason and iteration in checkpoints_to_measure(sweep, run):  # the others will never be evaluated again
         get_logger().warning(f'Skipping the outdated scores in {file}: {reason}. Run dlvr sweep run again.')
     return reason is None
+
+
+def check_starts(sweep: Sweep, chosen: Collection[str]) -> None:
+    """Raise InvalidValueError if one of the ``chosen`` runs has started from weights that are or will be replaced."""
+    runs, seen, found = [run for _, run in sweep.runs() if run.name in chosen and run.trains], Fingerprints(), []
+    pending = {run.name for run in runs if not is_trained(sweep, run)}
+    for run in runs:
+        if _has_started(sweep, run) and not is_allowed(run.options, 'changed_options'):
+            restarted = (
+                f'it started from {each}, which would be trained again' for each in run.needs if each in pending
+            )
+            if reason := next(restarted, None) or find_changed_start(sweep, run, seen):
+                found.append(f'{sweep.experiment_folder(run)}: {reason}.\n')
+    if found:
+        advice = 'Restore the earlier weights, or move these folders away to train them again.'
+        message = f'These runs would not be comparable with the others:\n{"".join(found)}{advice}'
+        raise InvalidValueError(with_opt_out(message, 'changed_options'))
+
+
+def find_changed_start(sweep: Sweep, run: Run, seen: Fingerprints) -> str | None:
+    """Describe a change to the weights that the training of a run has started from, or return None."""
+    recorded = _read_start(sweep, run)
+    for key, path in _starting_weights(sweep, run):
+        if key in recorded and seen.has_changed(path, {}, recorded[key]):
+            return f'it started from earlier weights in {path}'
+    return None
+
+
+def record_start(sweep: Sweep, run: Run, seen: Fingerprints) -> None:
+    """Save the fingerprints of a run's starting weights. Once the run has started, only missing ones are added."""
+    before = _read_start(sweep, run)
+    kept = before if _has_started(sweep, run) else {}
+    # A run that has not started may still be waiting for new weights from a prerequisite run.
+    is_known = _has_started(sweep, run) or not run.needs
+    paths = _starting_weights(sweep, run) if is_known else ()
+    records = {key: found for key, path in paths if (found := kept.get(key) or seen.record(path, {}))}
+    if run.trains and records != before:
+        sweep.start_file(run).parent.mkdir(parents=True, exist_ok=True)
+        write_atomic(sweep.start_file(run), format_json(records).encode())
+
+
+def _has_started(sweep: Sweep, run: Run) -> bool:
+    return bool(states_in(sweep.experiment_folder(run) / 'training_states'))
+
+
+def _read_start(sweep: Sweep, run: Run) -> dict[str, dict[str, str]]:
+    with suppress(DataError):  # a corrupt record is treated as missing
+        if sweep.start_file(run).exists():
+            return read_content(read_json(sweep.start_file(run)), dict[str, dict[str, str]])
+    return {}
+
+
+def _starting_weights(sweep: Sweep, run: Run) -> Iterator[tuple[str, Path]]:
+    """Yield the dotted key and the path of each weights file that the networks and the losses of a run load."""
+    options = copy.deepcopy({key: value for key, value in (run.options or {}).items() if key not in ('val', 'logger')})
+    resolve_output_paths(options, sweep.root)
+    parts: list[tuple[str, Any]] = list(options.items())
+    for key, value in parts:
+        if isinstance(value, (dict, list)):
+            items = value.items() if isinstance(value, dict) else enumerate(value)
+            parts += [(f'{key}.{name}', each) for name, each in items]
+        elif isinstance(value, str) and (key.startswith('path.pretrain_network') or value.endswith(_WEIGHTS)):
+            yield key, Path(os.path.expanduser(value))
 
 
 def review_scores(sweep: Sweep, chosen: Collection[str]) -> None:
@@ -220,11 +288,7 @@ def review_scores(sweep: Sweep, chosen: Collection[str]) -> None:
     pending = {run.name for _, run in sweep.runs() if run.name in chosen and run.trains and not is_trained(sweep, run)}
     seen = Fingerprints()
     for _, run in sweep.runs():
-        if run.trains and (restarted := pending.intersection(run.needs)) and is_trained(sweep, run):
-            get_logger().warning(
-                f'{run.name} was trained from earlier weights of {min(restarted)}, which is trained again. To use the '
-                f'new weights, move {sweep.experiment_folder(run)} away and run the sweep again.'
-            )
+        record_start(sweep, run, seen)
         for iteration in (None, *sweep.measured_iterations(run)):
             stages = _read_stages(sweep, run, iteration)
             if run.test is None or ('restored' not in stages and 'measured' not in stages):

@@ -129,6 +129,10 @@ class Sweep:
         """Return the path of the log file that captures a run's training and evaluation output."""
         return self.folder / 'logs' / f'{run.name}.log'
 
+    def start_file(self, run: Run) -> Path:
+        """Return the path of the fingerprints of the weights that a run's training has started from."""
+        return self.folder / 'started' / f'{run.experiment}.json'
+
     def experiment_folder(self, run: Run) -> Path:
         """Return the experiment folder that contains a run's checkpoints."""
         return self.root / 'experiments' / run.experiment

@@ -151,3 +151,25 @@ def test_unsuitable_test_set_is_rejected_before_training(host_log, root, named):
     Path('test.yml').write_text(COMMON + TEST.replace('gt, dataroot_lq: lq', root))
     assert dlvr('sweep run s.yml --dry-run --force_yml measure:metrics=[tof]') == 1
     assert named in host_log[-1]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize('is_prerequisite', [True, False])
+def test_run_from_earlier_starting_weights_stops_the_sweep(host_log, is_prerequisite):
+    stage = 'before: {pre: {base: train.yml, seeds: shared}}\n'
+    weights = '{pre}/models/net_g_latest.pth' if is_prerequisite else 'start.pth'
+    if not is_prerequisite:
+        score(name='first')
+        shutil.copy('experiments/first_Ours_seed0/models/net_g_1.pth', weights)
+    text = SWEEP.replace('Ours: {}', f"Ours: {{options: {{path.pretrain_network_g: '{weights}'}}}}")
+    Path('s.yml').write_text(text + stage * is_prerequisite)
+    assert score() == score()
+    if is_prerequisite:
+        shutil.rmtree('experiments/s_pre_shared')
+    else:
+        shutil.copy('experiments/first_Ours_seed0/models/net_g_2.pth', weights)
+        assert dlvr('sweep table s') == 1
+    assert dlvr('sweep run s.yml') == 1
+    assert all(part in host_log[-1] for part in (RUN.name, 'started from', 'allow: [changed_options]'))
+    shutil.rmtree(RUN)
+    assert score() == score()
