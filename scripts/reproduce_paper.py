@@ -5,6 +5,7 @@ datasets/Vid4 exists, it is also tested. The script downloads the EDVR and LPIPS
 """
 
 import argparse
+import json
 import os
 import re
 import subprocess
@@ -14,14 +15,17 @@ from pathlib import Path
 
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import DataError, InvalidValueError, UserError
+from dlvr_plugin.core.filesystem.regular_files import hash_file, read_json
 from dlvr_plugin.core.platforms import IS_WINDOWS
 from dlvr_plugin.core.system import count_usable_gpus
 from dlvr_plugin.metrics.lpips_metric import LpipsDistance
+from dlvr_plugin.options.yaml_reader import force, read_file
 from dlvr_plugin.tools.scoring.evaluation_file import read_evaluation
 from dlvr_plugin.weights.model_zoo import install_model
 
 OPTIONS = Path(__file__).resolve().parents[1] / 'options'
 RUN = 'train_EDVR_M_x4_SR_REDS4_DiscriminativeSpace'
+TRIAL_ITERS = 100  # a run with fewer iterations is a trial, and gets its own name
 DECIMALS = {'lpips': 4, 'tof': 4, 'psnr': 2, 'ssim': 4}
 PAPER = {  # Table 2, in the order of DECIMALS
     'REDS4': {'pretrained': (0.2036, 3.4420, 30.88, 0.8653), 'fine-tuned': (0.1302, 2.8532, 29.81, 0.8447)},
@@ -51,28 +55,52 @@ def python(*arguments: object, all_gpus: bool = False) -> None:
 
 def train(weights: Path, args: argparse.Namespace) -> Path:
     """Fine-tune with BasicSR's script unless the run is complete, and return the final checkpoint."""
-    checkpoint = Path(f'experiments/{RUN}/models/net_g_latest.pth')
-    if checkpoint.exists():
-        print(
-            f'{checkpoint} exists, so training is skipped, even if --weights or --force_yml have changed. To train '
-            'again, move that experiment.',
-            file=sys.stderr,
-        )
-    else:
-        command = ['basicsr.train', '-opt', OPTIONS / f'train/EDVR/{RUN}.yml', '--auto_resume']
+    document = read_file(file := OPTIONS / f'train/EDVR/{RUN}.yml')
+    force(document, args.force_yml)
+    total = int(document.value['train']['total_iter'])
+    name = document.value['name'] + '_trial' * (total < TRIAL_ITERS)
+    checkpoint = Path(f'experiments/{name}/models/net_g_latest.pth')
+    record_settings(checkpoint, total, {'weights': hash_file(weights), 'force_yml': sorted(args.force_yml)})
+    if not checkpoint.exists():
+        command = ['basicsr.train', '-opt', file, '--auto_resume']
         if args.processes > 1:
             launcher = ('torch.distributed.run', '--standalone', f'--nproc_per_node={args.processes}', '-m')
             command = [*launcher, *command, '--launcher', 'pytorch']
         changes = [f'path:pretrain_network_g={weights}']
         changes += [f'val:metrics:lpips:weights={args.lpips_weights}'] if args.lpips_weights else []
-        python(*command, '--force_yml', *changes, *args.force_yml, all_gpus=args.processes > 1)
+        python(*command, '--force_yml', *changes, *args.force_yml, f'name={name}', all_gpus=args.processes > 1)
     return checkpoint
+
+
+def record_settings(checkpoint: Path, total_iter: int, settings: Mapping[str, object]) -> None:
+    """Save the settings beside the experiment, or raise InvalidValueError if it was trained with others."""
+    experiment = checkpoint.parents[1]
+    file = experiment.with_name(f'{experiment.name}.json')  # BasicSR would archive an existing experiment folder
+    has_started = any(checkpoint.parent.glob('net_g_*.pth'))
+    before = read_json(file) if has_started and file.exists() else settings
+    # While the run is incomplete, resuming decides which options may change.
+    keys = ('weights', 'force_yml') if checkpoint.exists() else ('weights',)
+    changes = [f'--{key} {before[key]} instead of {settings[key]}' for key in keys if before[key] != settings[key]]
+    totals = re.findall(r'Total epochs: \d+; iters: (\d+)', read_logs(experiment))
+    if checkpoint.exists() and totals and int(totals[-1]) != total_iter:
+        changes.append(f'{totals[-1]} iterations instead of {total_iter}')
+    if changes:
+        raise InvalidValueError(
+            f'{experiment} was trained with {", and ".join(changes)}. Repeat its arguments, or move it away to train '
+            'again.'
+        )
+    file.parent.mkdir(exist_ok=True)
+    file.write_text(json.dumps(settings), encoding='utf-8')
+
+
+def read_logs(experiment: Path) -> str:
+    """Return the training logs of an experiment, oldest first."""
+    return ''.join(path.read_text('utf-8', 'replace') for path in sorted(experiment.glob('train_*.log')))
 
 
 def describe_batch(experiment: Path) -> str:
     """Return the total batch size according to the training logs, because an earlier call may have trained the run."""
-    logs = ''.join(path.read_text('utf-8', 'replace') for path in sorted(experiment.glob('train_*.log')))
-    found = re.findall(r'Batch size per gpu: (\d+)\s+World size \(gpu number\): (\d+)', logs)
+    found = re.findall(r'Batch size per gpu: (\d+)\s+World size \(gpu number\): (\d+)', read_logs(experiment))
     sizes = dict.fromkeys(f'{int(batch) * int(number)} ({number} x {batch} per process)' for batch, number in found)
     return f'Total batch size: {", then ".join(sizes) or "not found in the training logs"}.'
 
@@ -127,7 +155,7 @@ def reproduce(args: argparse.Namespace) -> None:
     flags = ['--lpips-weights', str(args.lpips_weights)] if args.lpips_weights else []
     found = {name: evaluate(name, checkpoints, flags) for name in PAPER if Path('datasets', name, 'BIx4').is_dir()}
     print(f"\n{table(found)}\nParentheses contain the paper's values.")
-    print(describe_batch(Path('experiments', RUN)), NOTE, sep='\n')
+    print(describe_batch(checkpoints['fine-tuned'].parents[1]), NOTE, sep='\n')
 
 
 def main() -> int:

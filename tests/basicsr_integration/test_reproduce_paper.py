@@ -1,6 +1,7 @@
 """``scripts/reproduce_paper.py`` runs from the pretrained weights to the table, on a tiny stand-in for REDS."""
 
 import argparse
+from pathlib import Path
 from unittest.mock import Mock
 
 import cv2
@@ -14,6 +15,33 @@ from dlvr_plugin.core.errors import UserError
 from scripts import reproduce_paper
 from tests.conftest import make_clip
 from tests.helpers import REPOSITORY, make_lmdb, make_lq, read_options, save_backbone
+
+
+def train(*changes, weights=b'official', processes=1):
+    Path('a.pth').write_bytes(weights)
+    args = argparse.Namespace(processes=processes, lpips_weights=None, force_yml=list(changes))
+    return reproduce_paper.train(Path('a.pth'), args)
+
+
+def test_only_a_run_with_the_same_settings_is_reused(tmp_path, monkeypatch):
+    def finish(*words, all_gpus):
+        names.append(words[-1].removeprefix('name='))
+        Path('experiments', names[-1], 'models').mkdir(parents=True)
+        Path('experiments', names[-1], 'models/net_g_latest.pth').touch()
+
+    names = []
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(reproduce_paper, 'python', finish)
+    trial, real = train('train:total_iter=2', 'train:init_t_iters=1'), train()
+    assert trial != real == train()
+    assert names == [f'{reproduce_paper.RUN}_trial', reproduce_paper.RUN]
+    with pytest.raises(UserError, match='--force_yml'):
+        train('train:optim_g:lr=0.1')
+    with pytest.raises(UserError, match='--weights'):
+        train(weights=b'other')
+    (real.parents[1] / 'train_1.log').write_text('Total epochs: 1; iters: 2.')
+    with pytest.raises(UserError, match='2 iterations instead'):
+        train()
 
 
 def test_table_has_the_changes_that_the_paper_reports():
@@ -66,7 +94,7 @@ def test_one_process_runs_on_one_gpu_without_a_launcher(tmp_path, monkeypatch, p
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv('CUDA_VISIBLE_DEVICES', '3,5')
     monkeypatch.setattr(reproduce_paper.subprocess, 'run', run := Mock(return_value=Mock(returncode=0)))
-    reproduce_paper.train('a.pth', argparse.Namespace(processes=processes, lpips_weights=None, force_yml=[]))
+    train(processes=processes)
     assert [word in run.call_args.args[0] for word in ('torch.distributed.run', '--launcher')] == [processes > 1] * 2
     assert run.call_args.kwargs['env']['CUDA_VISIBLE_DEVICES'] == visible
 
