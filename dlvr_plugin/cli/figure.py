@@ -7,6 +7,7 @@ from typing import Any
 
 from dlvr_plugin.cli.arguments import LOG, add_smooth, check_least
 from dlvr_plugin.options.arguments import input_path, input_text
+from dlvr_plugin.tools.report.figure_files import check_suffix
 
 
 def add_parser(commands: Any) -> None:
@@ -16,6 +17,7 @@ def add_parser(commands: Any) -> None:
         help='create publication-ready figures',
         description='Create PNG and PDF figures that are sized for the page width of a paper.',
     )
+    parser.set_defaults(check_early=_check_output)
     kinds = parser.add_subparsers(dest='kind', metavar='KIND', required=True)
     _add_frames(kinds)
     _add_plots(kinds)
@@ -105,7 +107,9 @@ def _add_kind(kinds: Any, name: str, what: str) -> argparse.ArgumentParser:
 
 
 def _add_plots(kinds: Any) -> None:
-    curves = kinds.add_parser('curves', help='plot training curves', description='Plot training curves.')
+    curves = kinds.add_parser(
+        'curves', help='plot training curves', description='Plot training curves. Validation metrics are not smoothed.'
+    )
     curves.add_argument(
         'runs', type=input_path, nargs='+', metavar='RUN', help='TensorBoard folder of a run (tb_logger/NAME)'
     )
@@ -113,7 +117,7 @@ def _add_plots(kinds: Any) -> None:
         '--tags',
         nargs='+',
         metavar='TAG',
-        help='TensorBoard tags to plot, such as l_g_pix (default: all losses and accuracies)',
+        help='TensorBoard tags to plot, such as l_g_pix (default: all validation metrics, losses and accuracies)',
     )
     add_smooth(curves)
     curves.add_argument('--labels', nargs='+', metavar='NAME', help='legend label for each run (default: folder names)')
@@ -144,15 +148,19 @@ def _add_plots(kinds: Any) -> None:
     )
 
 
+def _check_output(args: argparse.Namespace) -> None:
+    check_least(args, 1, 'dpi')
+    if args.out:
+        check_suffix(args.out)
+
+
 def run(args: argparse.Namespace) -> None:
     """Create the requested figure and save it."""
     from dlvr_plugin.cli.figure_curves import PLOT_KINDS
     from dlvr_plugin.cli.figure_frames import FRAME_KINDS
-    from dlvr_plugin.tools.report.figure_style import check_suffix, save_figure
+    from dlvr_plugin.tools.report.figure_style import save_figure
 
-    check_least(args, 1, 'dpi')
-    if args.out:
-        check_suffix(args.out)  # fail before the figure is rendered
+    _check_output(args)
     default_name, figure = {**FRAME_KINDS, **PLOT_KINDS}[args.kind](args)
     out = args.out or Path(re.sub(r'[^\w-]+', '_', default_name))  # clip names may contain dots and slashes
     for path in save_figure(figure, out, args.dpi):

@@ -7,6 +7,7 @@ import sys
 from collections.abc import Sequence
 from typing import Any, NoReturn
 
+from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.platforms import set_up_console
 from dlvr_plugin.core.requirements import explain_missing_package, explain_other_versions
@@ -94,7 +95,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         set_up_console()
         args = parse(argv)
         # This early check only avoids importing PyTorch. If it is already loaded, the command logs the error itself.
-        if 'torch' in sys.modules or (problem := missing_input(args.parser, args)) is None:
+        if 'torch' in sys.modules or (problem := _find_problem(args)) is None:
             return _run(args)
     except (ImportError, AttributeError) as error:  # during imports; exit_code_of handles later errors
         if not (problem := explain_missing_package(error) or explain_other_versions()):
@@ -104,6 +105,16 @@ def main(argv: Sequence[str] | None = None) -> int:
         return _INTERRUPTED
     sys.stderr.write(f'ERROR: {problem}\n')
     return 1
+
+
+def _find_problem(args: argparse.Namespace) -> str | None:
+    """Describe a missing input, or what the subcommand's optional function ``check_early`` rejects."""
+    try:
+        if hasattr(args, 'check_early'):
+            args.check_early(args)
+    except UserError as error:
+        return str(error)
+    return missing_input(args.parser, args)
 
 
 def parse(argv: Sequence[str] | None = None) -> argparse.Namespace:

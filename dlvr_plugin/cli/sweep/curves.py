@@ -28,7 +28,7 @@ def add_parser(commands: Any) -> None:
         '--keys',
         nargs='+',
         metavar='KEY',
-        help='logged values to plot, such as l_g_pix l_t_real (default: all losses and accuracies)',
+        help='logged values to plot, such as l_g_pix l_t_real (default: all validation metrics, losses and accuracies)',
     )
     parser.add_argument(
         '--totals',

@@ -34,6 +34,7 @@ from dlvr_plugin.tools.scoring.evaluation_file import MetricEntry
 _PANEL_HEIGHT = 1.65  # inches
 _LOG_RANGE = 100  # use a log axis if max / min exceeds this ratio
 _GAPS = (6, 12, 20, 32, 48)  # candidate distances from a marker's center to its label, in points, tried in order
+_METRICS = 'metrics/'  # the prefix of the validation metrics' tags
 _MAX_SMALL_PLOT = 8  # maximum number of data points in a single-column figure
 _Extent = tuple[float, float, float, float]  # left, bottom, right, top in pixels
 
@@ -91,17 +92,22 @@ def _keep_latest(steps: list[int], values: list[float]) -> Series:
 def find_tags(tags: list[str], wanted: list[str] | None) -> list[str]:
     """Return the full names of the TensorBoard tags to plot, in the order of ``wanted``.
 
-    A wanted tag is given in full or as the part after the last slash. None selects all losses, then all accuracies.
+    A wanted tag is given in full or as the part after the last slash. None selects the means of the validation
+    metrics, then all losses, then all accuracies.
 
     Raises:
-        InvalidValueError: If a requested tag does not exist, or if ``wanted`` is None and no losses or accuracies
-            were logged.
+        InvalidValueError: If a requested tag does not exist, or if ``wanted`` is None and none of these were logged.
     """
     if wanted is None:
-        losses = [tag for tag in tags if short_name(tag).startswith('l_')]
-        found = losses + [tag for tag in tags if 'acc' in short_name(tag) and tag not in losses]
+        # The tag of a clip extends the tag of the mean.
+        means = [
+            tag for tag in tags if tag.startswith(_METRICS) and not any(tag.startswith(f'{each}/') for each in tags)
+        ]
+        others = [tag for tag in tags if not tag.startswith(_METRICS)]
+        losses = [tag for tag in others if short_name(tag).startswith('l_')]
+        found = means + losses + [tag for tag in others if 'acc' in short_name(tag) and tag not in losses]
         if not found:
-            raise InvalidValueError(f'No losses or accuracies were logged. Available tags: {", ".join(tags)}.')
+            raise InvalidValueError(f'No metrics, losses or accuracies were logged. Available tags: {", ".join(tags)}.')
         return found
     found = []
     for name in wanted:
@@ -163,7 +169,9 @@ def draw_curves(runs: Mapping[str, Mapping[str, Series]], tags: Sequence[str], *
 
 
 def _draw_curve_panel(axes: Axes, tag: str, runs: Mapping[str, Mapping[str, Series]], smoothing: float) -> None:
-    all_values = []
+    all_values, title = [], short_name(tag)
+    if tag.startswith(_METRICS):  # there are few validations, so their average would lag far behind
+        title, smoothing = tag.removeprefix(_METRICS), 0.0
     for index, run in enumerate(runs.values()):
         if tag not in run:
             continue
@@ -194,7 +202,7 @@ def _draw_curve_panel(axes: Axes, tag: str, runs: Mapping[str, Mapping[str, Seri
         )
     if is_wide(np.concatenate(all_values)):
         axes.set_yscale('log')
-    axes.set_title(as_label(short_name(tag)), pad=3)
+    axes.set_title(as_label(title), pad=3)
     axes.xaxis.set_major_locator(MaxNLocator(5, integer=True))
     axes.xaxis.set_major_formatter(EngFormatter(sep=''))
     axes.grid(True)

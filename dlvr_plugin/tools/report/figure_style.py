@@ -14,8 +14,8 @@ from matplotlib.figure import Figure
 from matplotlib.mathtext import MathTextParser
 from matplotlib.text import Text
 
-from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem.outputs import write_outputs
+from dlvr_plugin.tools.report.figure_files import check_suffix
 from dlvr_plugin.tools.report.table_formats import MATH
 
 WIDTH = 7.0
@@ -25,7 +25,6 @@ COLORS = ('#0072B2', '#D55E00', '#009E73', '#CC79A7', '#E69F00', '#56B4E9', '#00
 """Colorblind-safe Okabe-Ito palette, without the yellow, which is hard to see on white paper."""
 
 MARKERS = ('o', 's', '^', 'D', 'v', 'P')  # one fewer than COLORS, so that color and marker pairs rarely repeat
-SUFFIXES = ('.png', '.pdf')
 FONT_SIZE, SMALL_FONT_SIZE, _MIN_FONT_SIZE = 8.0, 7.0, 5.0
 
 _LINE_STYLES = ('-', '--', '-.', ':')
@@ -130,21 +129,6 @@ def _measure(text: Text) -> float:
     """Return the rendered length of a horizontal or vertical text label, in pixels."""
     extent = text.get_window_extent()
     return extent.height if text.get_rotation() == 90 else extent.width
-
-
-def check_suffix(path: Path) -> list[Path]:
-    """Return the output paths of a figure. Raise InvalidValueError if the file extension is not supported.
-
-    If ``path`` has no extension, the list contains both a PNG and a PDF path.
-    """
-    if not path.suffix:
-        return [path.with_name(path.name + suffix) for suffix in SUFFIXES]
-    if path.suffix.lower() not in SUFFIXES:
-        raise InvalidValueError(
-            f'{path}: the extension {path.suffix} is not supported. Use {" or ".join(SUFFIXES)}, or omit the '
-            'extension to write both formats.'
-        )
-    return [path]
 
 
 def save_figure(figure: Figure, path: Path, dpi: int = 300, *, keep_aside: bool = False) -> list[Path]:

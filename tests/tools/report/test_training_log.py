@@ -65,9 +65,9 @@ def test_smoothing_matches_known_values():
 
 def test_find_tags_accepts_full_and_short_tag_names():
     tags = ['losses/l_g_pix', 'losses/l_t_real', 'metrics/reds/psnr', 't_acc_real', 't_norm']
-    assert find_tags(tags, None) == ['losses/l_g_pix', 'losses/l_t_real', 't_acc_real']
+    assert find_tags(tags, None) == ['metrics/reds/psnr', 'losses/l_g_pix', 'losses/l_t_real', 't_acc_real']
     assert find_tags(tags, ['psnr', 'losses/l_g_pix', 'l_g_pix']) == ['metrics/reds/psnr', 'losses/l_g_pix']
     with pytest.raises(ValueError, match=r'l_x.*losses/l_g_pix, losses/l_t_real'):
         find_tags(tags, ['l_x'])
-    with pytest.raises(ValueError, match='No losses or accuracies'):
+    with pytest.raises(ValueError, match='No metrics, losses or accuracies'):
         find_tags(['lr'], None)
