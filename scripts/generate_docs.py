@@ -60,7 +60,8 @@ USUAL_ARGUMENTS = (
     'previous_img: Restored frame t-1, (h, w, 3), BGR, uint8.',
     'previous_img2: Ground-truth frame t-1.',
     "crop: Region to evaluate: the whole frame ('none'), the frame without its border ('border'), or TecoGAN's center "
-    "crop ('tecogan').",
+    "crop ('tecogan'); None is 'border' if crop_border is given, and otherwise 'none'.",
+    "crop_border: Number of pixels to crop from each edge; None is 8 if crop is 'border'.",
     'crop_border: Number of pixels to crop from each edge.',
 )
 USUAL_IN_TEMPORAL_METRICS = ('img: Restored frame t.', 'img2: Ground-truth frame t.')

@@ -10,22 +10,27 @@ import numpy as np
 import torch
 from torch import Tensor
 
+from dlvr_plugin.core.choices import Crop
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.metrics.frames import Frame, check_images, check_size, in_color
+from dlvr_plugin.metrics.frames import Frame, check_images, check_size, crop_slices, in_color
 from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, register
 from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
 
 
-def consistency(img: np.ndarray, lq: np.ndarray) -> float:
+def consistency(img: np.ndarray, lq: np.ndarray, *, crop: Crop | None = None, crop_border: int | None = None) -> float:
     """Compute the PSNR between a bicubically downscaled restored image and its low-quality input.
 
     The image is downscaled with MATLAB-style bicubic interpolation and rounded to 8 bits, exactly as in the BI
-    degradation. For BI inputs, the ground truth has infinite PSNR. All pixels and all RGB channels are included.
+    degradation. For BI inputs, the ground truth has infinite PSNR. All RGB channels are included.
 
     Args:
         img: Restored image (H, W, 3), BGR, uint8.
         lq: Low-quality image (h, w, 3), BGR, uint8. H = s * h and W = s * w must hold for an integer scale s, which is
             1 if the image was not upscaled.
+        crop: Region to evaluate: the whole frame ('none'), the frame without its border ('border'), or TecoGAN's
+            center crop ('tecogan'); None is 'border' if crop_border is given, and otherwise 'none'.
+        crop_border: Number of pixels to crop from each edge; None is 8 if crop is 'border'.
+            It counts pixels of ``img``. Pixels of ``lq`` that the crop touches are excluded.
 
     Returns:
         The PSNR in dB. Higher is better.
@@ -46,7 +51,11 @@ def consistency(img: np.ndarray, lq: np.ndarray) -> float:
         )
     check_size(img, 3, 'Consistency')
     small = round_to_eight_bits(bicubic_downsample(_to_frame(img) / 255, scale)) * 255
-    error = float((small.round() - _to_frame(lq)).double().square().mean())
+    rows, columns = (
+        slice(math.ceil((each.start or 0) / scale), each.stop and each.stop // scale)
+        for each in crop_slices(img.shape, crop, crop_border)
+    )
+    error = float((small.round() - _to_frame(lq))[:, rows, columns].double().square().mean())
     return 10 * math.log10(255**2 / error) if error else math.inf
 
 
@@ -65,7 +74,7 @@ def _to_frame(image: np.ndarray) -> Tensor:
 
 
 def _measure(restored: Frame, lq: Frame, context: MetricContext) -> float:
-    return consistency(restored.image, lq.image)
+    return consistency(restored.image, lq.image, **context.settings)
 
 
 register(
@@ -77,6 +86,7 @@ register(
         decimals=2,
         unit='dB',
         aspect='consistency',
+        settings={'crop': 'other_crop', 'crop_border': 'crop_border'},
         packages=('numpy', 'torch'),
         needs_ground_truth=False,
         needs_input=True,

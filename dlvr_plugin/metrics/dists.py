@@ -2,6 +2,7 @@
 
 import importlib.metadata
 from pathlib import Path
+from typing import Annotated
 
 import numpy as np
 import torch
@@ -10,10 +11,11 @@ import torchvision
 from torch import Tensor, nn
 from torchvision.transforms.functional import resize
 
-from dlvr_plugin.core.choices import DistsSize
+from dlvr_plugin.core.choices import Crop, DistsSize
+from dlvr_plugin.core.declarations import NOT_NEGATIVE
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.random_state import seeded_on_cpu
-from dlvr_plugin.metrics.frames import Frame, check_images, check_size, in_color
+from dlvr_plugin.metrics.frames import Frame, check_images, check_size, crop_slices, in_color
 from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, WeightsSpec, for_basicsr, register
 from dlvr_plugin.weights.checkpoint import read_hashed_checkpoint
 from dlvr_plugin.weights.pretrained import (
@@ -209,6 +211,8 @@ def dists(
     size: DistsSize = 'frame',
     weights: str | None = None,
     random_weights: bool = False,
+    crop: Crop | None = None,
+    crop_border: Annotated[int, NOT_NEGATIVE] | None = None,
 ) -> float:
     """Compute the Deep Image Structure and Texture Similarity (DISTS) distance between two images.
 
@@ -218,6 +222,9 @@ def dists(
         size: Input size: 'frame' uses the full resolution, and 'shorter-256' downscales the shorter side to 256 pixels.
         weights: Path to VGG16 weights in torchvision format, or None to use the published weights.
         random_weights: Whether to use random weights, for testing without a download.
+        crop: Region to evaluate: the whole frame ('none'), the frame without its border ('border'), or TecoGAN's
+            center crop ('tecogan'); None is 'border' if crop_border is given, and otherwise 'none'.
+        crop_border: Number of pixels to crop from each edge; None is 8 if crop is 'border'.
 
     Returns:
         The distance, which is 0 for identical images. Lower is better.
@@ -231,7 +238,8 @@ def dists(
     """
     check_images(img, img2)
     distance: DistsDistance = DISTS_WEIGHTS.load(weights=weights, random_weights=random_weights)
-    return distance.distance(distance.maps(img, size=size), distance.maps(img2, size=size))
+    inside = crop_slices(img.shape, crop, crop_border)
+    return distance.distance(distance.maps(img[inside], size=size), distance.maps(img2[inside], size=size))
 
 
 calculate_dists = for_basicsr(dists, 'calculate_dists')
@@ -239,10 +247,14 @@ calculate_dists = for_basicsr(dists, 'calculate_dists')
 
 def _measure(restored: Frame, truth: Frame, context: MetricContext) -> float:
     distance: DistsDistance = context.network
-    size = context.settings['size']
+    size, crop, border = (context.settings[name] for name in ('size', 'crop', 'crop_border'))
+
+    def maps_of(frame: Frame) -> Maps:
+        return distance.maps(frame.image[crop_slices(frame.image.shape, crop, border)], size=size)
+
     # Shared by all methods, but freed after this frame because the maps take hundreds of bytes per pixel.
-    gt_maps = truth.once((_measure, id(distance), size), lambda: distance.maps(truth.image, size=size), of_pair=True)
-    return distance.distance(distance.maps(restored.image, size=size), gt_maps)
+    gt_maps = truth.once((_measure, id(distance), size, crop, border), lambda: maps_of(truth), of_pair=True)
+    return distance.distance(maps_of(restored), gt_maps)
 
 
 register(
@@ -253,7 +265,7 @@ register(
         direction='lower',
         decimals=4,
         aspect='perception',
-        settings={'size': 'dists_size'},
+        settings={'size': 'dists_size', 'crop': 'other_crop', 'crop_border': 'crop_border'},
         packages=('numpy', 'torch', 'torchvision'),
         weights=DISTS_WEIGHTS,
         may_use_device=True,

@@ -83,15 +83,26 @@ def check_size(image: np.ndarray, smallest: int, label: str) -> None:
         )
 
 
-def crop_slices(size: tuple[int, ...], crop: Crop, crop_border: int) -> tuple[slice, slice]:
+def resolve_crop(crop: Crop | None, crop_border: int | None) -> tuple[Crop, int]:
+    """Return the region and the border for the options of a metric that evaluates whole frames by default.
+
+    >>> resolve_crop(None, None), resolve_crop(None, 4), resolve_crop('border', None)
+    (('none', 8), ('border', 4), ('border', 8))
+    """
+    return crop or ('border' if crop_border else 'none'), 8 if crop_border is None else crop_border
+
+
+def crop_slices(size: tuple[int, ...], crop: Crop | None, crop_border: int | None) -> tuple[slice, slice]:
     """Return the row and column slices that crop a frame of size (h, w).
 
     'border' removes ``crop_border`` pixels from each edge. 'tecogan' takes the center crop of TecoGAN's evaluation
-    script: the largest multiple of 32 pixels that is at least 16 pixels smaller than the frame.
+    script: the largest multiple of 32 pixels that is at least 16 pixels smaller than the frame. See ``resolve_crop``
+    for None.
 
     Raises:
         TooSmallError: If the crop would be empty.
     """
+    crop, crop_border = resolve_crop(crop, crop_border)
     if crop == 'none':
         return slice(None), slice(None)
     slices = []

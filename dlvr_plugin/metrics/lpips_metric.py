@@ -91,8 +91,8 @@ def lpips(
     net: LpipsNet = 'alex',
     weights: str | None = None,
     random_weights: bool = False,
-    crop: Crop = 'none',
-    crop_border: Annotated[int, NOT_NEGATIVE] = 8,
+    crop: Crop | None = None,
+    crop_border: Annotated[int, NOT_NEGATIVE] | None = None,
 ) -> float:
     """Compute the Learned Perceptual Image Patch Similarity (LPIPS, version 0.1) between two images.
 
@@ -103,8 +103,8 @@ def lpips(
         weights: Path to backbone weights in torchvision format, or None to use the published weights.
         random_weights: Whether to use random backbone weights, for testing without a download.
         crop: Region to evaluate: the whole frame ('none'), the frame without its border ('border'), or TecoGAN's
-            center crop ('tecogan').
-        crop_border: Number of pixels to crop from each edge if crop is 'border'.
+            center crop ('tecogan'); None is 'border' if crop_border is given, and otherwise 'none'.
+        crop_border: Number of pixels to crop from each edge; None is 8 if crop is 'border'.
 
     Returns:
         The distance, which is 0 for identical images. Lower is better.

@@ -30,8 +30,8 @@ def tof(
     img2: np.ndarray,
     *,
     norm: FlowNorm = 'euclidean',
-    crop: Crop = 'none',
-    crop_border: Annotated[int, NOT_NEGATIVE] = 8,
+    crop: Crop | None = None,
+    crop_border: Annotated[int, NOT_NEGATIVE] | None = None,
 ) -> float:
     """Compute tOF, the distance between the optical flow of the restored frames and the ground-truth flow.
 
@@ -43,8 +43,8 @@ def tof(
         norm: Norm applied to the difference between two flow vectors; 'squared' is the mean squared error of
             their components, which appears to be the paper's definition.
         crop: Region to evaluate: the whole frame ('none'), the frame without its border ('border'), or TecoGAN's
-            center crop ('tecogan').
-        crop_border: Number of pixels to crop from each edge if crop is 'border'.
+            center crop ('tecogan'); None is 'border' if crop_border is given, and otherwise 'none'.
+        crop_border: Number of pixels to crop from each edge; None is 8 if crop is 'border'.
 
     Returns:
         The mean distance in pixels or squared pixels per frame, which is 0 for identical motion. Lower is better.
@@ -69,7 +69,12 @@ calculate_tof = for_basicsr(tof, 'calculate_tof')
 
 
 def flow_distance(
-    flow: np.ndarray, flow2: np.ndarray, *, norm: FlowNorm = 'euclidean', crop: Crop = 'none', crop_border: int = 8
+    flow: np.ndarray,
+    flow2: np.ndarray,
+    *,
+    norm: FlowNorm = 'euclidean',
+    crop: Crop | None = None,
+    crop_border: int | None = None,
 ) -> float:
     """Compute the mean per-pixel distance between two optical flow fields, in pixels.
 
@@ -79,7 +84,7 @@ def flow_distance(
         norm: 'euclidean' for the L2 norm, as in TecoGAN's script, 'absolute' for the L1 norm, or 'squared' for the
             mean of the two squared components.
         crop: Region to evaluate. See ``crop_slices``.
-        crop_border: Number of pixels to crop from each edge if crop is 'border'.
+        crop_border: Number of pixels to crop from each edge; None is 8 if crop is 'border'.
 
     Raises:
         InvalidValueError: If the crop would be empty.

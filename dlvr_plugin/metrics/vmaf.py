@@ -5,13 +5,16 @@ import json
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from pathlib import Path
+from typing import Annotated
 
 import numpy as np
 
+from dlvr_plugin.core.choices import Crop
+from dlvr_plugin.core.declarations import NOT_NEGATIVE
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.metrics.frames import check_size, in_color
+from dlvr_plugin.metrics.frames import check_size, crop_slices, in_color
 from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, for_basicsr, register
 
 _MIN_SIDE = 17  # pixels; libvmaf fails on smaller frames
@@ -105,16 +108,31 @@ def find_ffmpeg() -> str:
 
 
 @for_basicsr
-def calculate_vmaf(img: Sequence[np.ndarray], img2: Sequence[np.ndarray]) -> list[float]:
-    """Return the per-frame VMAF between two clips of images (h, w, 3), BGR, uint8. Higher is better."""
-    return vmaf(img, img2)
+def calculate_vmaf(
+    img: Iterable[np.ndarray],
+    img2: Iterable[np.ndarray],
+    *,
+    crop: Crop | None = None,
+    crop_border: Annotated[int, NOT_NEGATIVE] | None = None,
+) -> list[float]:
+    """Return the per-frame VMAF between two clips. Higher is better.
+
+    Args:
+        img: Restored frames (h, w, 3), BGR, uint8.
+        img2: Ground-truth frames of the same size.
+        crop: Region to evaluate: the whole frame ('none'), the frame without its border ('border'), or TecoGAN's
+            center crop ('tecogan'); None is 'border' if crop_border is given, and otherwise 'none'.
+        crop_border: Number of pixels to crop from each edge; None is 8 if crop is 'border'.
+    """
+    restored, truth = ((each[crop_slices(each.shape, crop, crop_border)] for each in clip) for clip in (img, img2))
+    return vmaf(restored, truth)
 
 
 calculate_vmaf.takes_clip = True  # type: ignore[attr-defined]
 
 
 def _measure(restored: Iterable[np.ndarray], truth: Iterable[np.ndarray], context: MetricContext) -> list[float]:
-    return vmaf(restored, truth)
+    return calculate_vmaf(restored, truth, **context.settings)
 
 
 register(
@@ -126,6 +144,7 @@ register(
         decimals=2,
         aspect='perception',
         looks_at='clip',
+        settings={'crop': 'other_crop', 'crop_border': 'crop_border'},
         measure=_measure,
         tool_versions={'ffmpeg': ffmpeg_version},
         check_tools=find_ffmpeg,

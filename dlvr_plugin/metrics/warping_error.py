@@ -109,8 +109,8 @@ def warping_error(
     flow: WarpingFlow = 'dis',
     frames: WarpingFrames = 'gt',
     mask: WarpingMask = 'consistency',
-    crop: Crop = 'none',
-    crop_border: Annotated[int, NOT_NEGATIVE] = 8,
+    crop: Crop | None = None,
+    crop_border: Annotated[int, NOT_NEGATIVE] | None = None,
     weights: str | None = None,
     random_weights: bool = False,
 ) -> float:
@@ -126,8 +126,9 @@ def warping_error(
         mask: Occlusion mask: 'consistency' keeps pixels whose forward and backward flows agree, and 'ruder' also
             excludes motion boundaries.
         crop: Region to evaluate: the whole frame ('none'), the frame without its border ('border'), or TecoGAN's
-            center crop ('tecogan'). The flow is always estimated on whole frames.
-        crop_border: Number of pixels to crop from each edge if crop is 'border'.
+            center crop ('tecogan'); None is 'border' if crop_border is given, and otherwise 'none'.
+            The flow is always estimated on whole frames.
+        crop_border: Number of pixels to crop from each edge; None is 8 if crop is 'border'.
         weights: Path to RAFT weights in torchvision format, or None to use the published weights.
         random_weights: Whether to use random RAFT weights, for testing without a download.
 
@@ -167,8 +168,8 @@ def error_along(
     flow: np.ndarray,
     visible: np.ndarray,
     *,
-    crop: Crop = 'none',
-    crop_border: int = 8,
+    crop: Crop | None = None,
+    crop_border: int | None = None,
 ) -> float:
     """Compute the warping error between two consecutive frames from a precomputed optical flow.
 

@@ -86,7 +86,8 @@ class ValidationOptions:
 
     Attributes:
         skip_frames: Number of frames at the start and end of each clip that are excluded from the metrics.
-        nan: Whether a NaN metric value raises an error or excludes its frame.
+        nan: Whether a NaN metric value raises an error or excludes its frame; None is 'error' in a test, and
+            'leave-out' during training.
         picture_clips: Clips to show in TensorBoard; None shows one crop beside its ground truth, and [] shows nothing.
         keep_best: Metric that selects the best checkpoint to keep, as METRIC or SET/METRIC.
         pbar: Whether to show a progress bar.
@@ -97,7 +98,7 @@ class ValidationOptions:
     """
 
     skip_frames: Annotated[int, NOT_NEGATIVE] = 0
-    nan: NanPolicy = 'leave-out'
+    nan: NanPolicy | None = None
     picture_clips: Sequence[str | int] | Literal['all'] | None = None
     keep_best: str | None = None
     pbar: bool = True

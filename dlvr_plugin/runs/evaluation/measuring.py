@@ -22,7 +22,7 @@ from dlvr_plugin.core.choices import Average, NanPolicy
 from dlvr_plugin.core.errors import DataError, UserError
 from dlvr_plugin.core.registries import METRIC_REGISTRY
 from dlvr_plugin.metrics import METRICS, MetricSpec
-from dlvr_plugin.metrics.frames import Frame, crop_slices
+from dlvr_plugin.metrics.frames import Frame, crop_slices, resolve_crop
 from dlvr_plugin.metrics.spec import (
     IMAGE_ARGUMENTS,
     Direction,
@@ -31,6 +31,7 @@ from dlvr_plugin.metrics.spec import (
     NoValueError,
     TooSmallError,
 )
+from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.options.run_options import ValidationOptions
 from dlvr_plugin.runs.evaluation.protocol import Protocol, format_protocol
 
@@ -337,9 +338,15 @@ def load_metrics(val: Mapping[str, Any] | None) -> dict[str, Measurement]:
     return found
 
 
-def describe_protocol(options: ValidationOptions, measurements: Iterable[Measurement]) -> str:
+def nan_policy(opt: Mapping[str, Any]) -> NanPolicy:
+    """Return ``val.nan``. By default, a test reports no mean of a subset, and a training run is not interrupted."""
+    is_strict = not opt.get('is_train') and capabilities_of(opt).uses_plugin
+    return ValidationOptions.from_section(opt['val']).nan or ('error' if is_strict else 'leave-out')
+
+
+def describe_protocol(protocol: Protocol, measurements: Iterable[Measurement]) -> str:
     """Return a one-line description of the validation protocol and the metric settings."""
-    described: dict[str, Any] = Protocol(skip_frames=options.skip_frames, nan=options.nan).describe(())
+    described: dict[str, Any] = protocol.describe(())
     for each in measurements:
         settings = each.spec.effective(each.how.settings)
         if each.how.network is not None:
@@ -382,6 +389,8 @@ def _settings(spec: MetricSpec, arguments: Mapping[str, Any]) -> dict[str, Any]:
     given = _all_options(spec, arguments)
     if spec.read_options is not None:
         return spec.read_options(given)
+    if 'crop' in spec.settings:
+        given['crop'], given['crop_border'] = resolve_crop(given['crop'], given['crop_border'])
     network_options = spec.weights.arguments if spec.weights else ()
     return {key: value for key, value in given.items() if key in spec.settings or key not in network_options}
 

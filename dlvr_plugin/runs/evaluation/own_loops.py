@@ -72,6 +72,8 @@ def keeps_own_loop(model: Any, dataset: Any) -> bool:
         return False
     val = model.opt['val']
     options, defaults = vars(ValidationOptions.from_section(val)), vars(ValidationOptions())
+    if options['nan'] == 'leave-out':  # a custom loop does not stop at a NaN value either
+        del options['nan']
     needs = [f'val.{name}' for name in options if name not in ('pbar', 'missing') and options[name] != defaults[name]]
     metrics = (val.get('metrics') or {}).items()
     needs += [f'val.metrics.{name}' for name, metric in metrics if find_spec(metric).looks_at != 'frame']

@@ -21,16 +21,20 @@ from dlvr_plugin.core.declarations import NOT_NEGATIVE, check_fields
 if TYPE_CHECKING:  # this module must import quickly, because --help uses it
     from dlvr_plugin.metrics import MetricSpec
 
+REGIONS = ('tof_crop', 'lpips_crop', 'warping_crop', 'other_crop')
+
 
 @dataclass(frozen=True, kw_only=True)
 class Protocol:
     """Settings for evaluating clips. The defaults follow the paper, except for ``tof_norm``.
 
+    Pass a user's settings through ``with_regions``, which extends a given ``crop_border`` to all metrics.
+
     Attributes:
         skip_frames: Number of frames to skip at each end of a clip, for all metrics.
         average: Averaging method: 'clip' takes the mean of the per-clip means, and 'frame' weights all frames equally.
-        crop_border: Number of pixels to crop from each edge for PSNR, SSIM, NIQE, sharpness and grid, and for any
-            metric whose crop is set to 'border'.
+        crop_border: Number of pixels to crop from each edge. If it is given, it applies to every metric whose region is
+            not set. Otherwise, it applies only to PSNR, SSIM, NIQE, sharpness and grid.
         color_space: Color space for PSNR and SSIM: 'rgb', or 'y' for BT.601 luma.
         tof_norm: Norm that tOF applies to the difference between two flow vectors; use 'squared' to compare
             with the paper.
@@ -47,6 +51,7 @@ class Protocol:
         warping_mask: Occlusion mask for the warping error and flicker: 'consistency' keeps pixels whose forward and
             backward flows agree, and 'ruder' also excludes motion boundaries.
         warping_crop: Region to evaluate for the warping error and flicker, with the same choices as for tOF.
+        other_crop: Region to evaluate for DISTS, VMAF and consistency, with the same choices as for tOF.
         nan: Handling of NaN values: 'error' aborts the evaluation, and 'leave-out' excludes the frame from the
             metric's mean.
 
@@ -70,6 +75,7 @@ class Protocol:
     warping_frames: WarpingFrames = 'gt'
     warping_mask: WarpingMask = 'consistency'
     warping_crop: Crop = 'none'
+    other_crop: Crop = 'none'
     nan: NanPolicy = 'error'
 
     def __post_init__(self) -> None:
@@ -95,7 +101,14 @@ class Protocol:
         shown = {'skip_frames', 'average'}.union(*(self.effective_keys(spec) for spec in specs))
         if self.nan != 'error':
             shown.add('nan')
+        if self.other_crop == 'none':  # stored evaluations without this key must remain comparable
+            shown.discard('other_crop')
         return {name: value for name, value in asdict(self).items() if name in shown}
+
+
+def with_regions(given: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the ``Protocol`` settings that a user has given, with ``crop_border`` applied to all regions not set."""
+    return {**dict.fromkeys(REGIONS if given.get('crop_border') else (), 'border'), **given}
 
 
 def format_protocol(protocol: Mapping[str, Any]) -> str:

@@ -42,6 +42,7 @@ from dlvr_plugin.runs.evaluation.measuring import (
     check_clip_lengths,
     load_metrics,
     measure_clip,
+    nan_policy,
     score_clip,
 )
 from dlvr_plugin.runs.evaluation.own_loops import ValidationCall, has_stock_loop, keeps_own_loop, restore_with_own_loop
@@ -230,9 +231,9 @@ def _validate(
 
 
 def repeat_start_warning(model: BaseModel) -> None:
-    """Point from the scores of a test to the warnings of the start check, which may be far above them."""
-    if not model.opt['is_train'] and getattr(model, 'start_warnings', None):
-        get_logger().warning('These scores may be misleading. See the warning from the start of the test.')
+    """Repeat the warnings of the start check below the scores of a test, because they may be far above them."""
+    if not model.opt['is_train'] and (warnings := getattr(model, 'start_warnings', None)):
+        get_logger().warning(f'From the start of the test: {" ".join(warnings)}')
 
 
 def try_validation(model: BaseModel, dataloader: DataLoader, *, may_run_anything: bool = False) -> None:
@@ -413,7 +414,7 @@ class _Run:
         self, frames: Iterable[RestoredFrame], measurements: list[Measurement], pool: ThreadPoolExecutor | None = None
     ) -> dict[int, dict[str, float]]:
         """Return the metric values of consecutive frames of one clip, by frame index."""
-        nan, of_clip = self.options.nan, [each for each in measurements if each.spec.looks_at == 'clip']
+        nan, of_clip = nan_policy(self.opt), [each for each in measurements if each.spec.looks_at == 'clip']
         clip: Iterator[ClipFrame] = map(self._to_score, frames)
         copies: Iterator[ClipFrame] = iter(())
         if of_clip:  # only these metrics keep the clip in memory

@@ -19,7 +19,14 @@ from dlvr_plugin.data.clips.images import line_up
 from dlvr_plugin.metrics.frames import in_color
 from dlvr_plugin.options.run_options import ValidationOptions
 from dlvr_plugin.runs.evaluation.json_text import format_json
-from dlvr_plugin.runs.evaluation.measuring import Measurement, describe_protocol, direction_of, mean_over_clips
+from dlvr_plugin.runs.evaluation.measuring import (
+    Measurement,
+    describe_protocol,
+    direction_of,
+    mean_over_clips,
+    nan_policy,
+)
+from dlvr_plugin.runs.evaluation.protocol import Protocol
 from dlvr_plugin.runs.evaluation.validation_frames import RestoredFrame
 
 _CROP = 256  # pixels; TensorBoard scales larger images down, which hides fine patterns
@@ -119,7 +126,8 @@ def log_results(
     options = options or ValidationOptions.from_section(model.opt['val'])
     best = getattr(model, 'best_metric_results', {}).get(set_name, {}) if model.opt['is_train'] else {}
     text = _format_means(set_name, means, by_clip, best)
-    get_root_logger().info(f'{text}\t{describe_protocol(options, measurements.values())}\n')
+    protocol = Protocol(skip_frames=options.skip_frames, nan=nan_policy(model.opt))
+    get_root_logger().info(f'{text}\t{describe_protocol(protocol, measurements.values())}\n')
     for name, mean in means.items() if tb_logger else ():
         tag = f'metrics/{set_name}/{name}'
         tb_logger.add_scalar(as_tag(tag), mean, current_iter)

@@ -14,8 +14,9 @@ from dlvr_plugin.core.platforms import rename
 from dlvr_plugin.core.typed_values import plain
 from dlvr_plugin.options.given_options import Difference, find_differences
 from dlvr_plugin.options.yaml_reader import format_report
+from dlvr_plugin.runs.evaluation.protocol import with_regions
 from dlvr_plugin.tools.scoring.parts import digest_of
-from dlvr_plugin.tools.sweep.run_state import is_trained
+from dlvr_plugin.tools.sweep.run_state import Fingerprints, find_changed_start, is_trained
 from dlvr_plugin.tools.sweep.sweep_folder import FILE_NAME, Run, Sweep, read_sweep
 from dlvr_plugin.weights.training_state import states_in
 
@@ -32,9 +33,13 @@ def join_recorded(sweep: Sweep) -> Sweep:
         DataError: If ``sweep.json`` is corrupt.
     """
     recorded: dict[str, Run] = {}
+    given = sweep.measure.protocol
+    sweep = replace(sweep, measure=replace(sweep.measure, protocol=with_regions(given)))
     if (sweep.folder / FILE_NAME).exists():
         old = read_sweep(sweep.folder)
-        sweep = replace(sweep, measure=replace(sweep.measure, averaged=old.measure.averaged))
+        # A sweep that has recorded a border without regions has evaluated whole frames, and must stay comparable.
+        protocol = given if old.measure.protocol == given else sweep.measure.protocol
+        sweep = replace(sweep, measure=replace(sweep.measure, averaged=old.measure.averaged, protocol=protocol))
         recorded = {run.name: run for run in (*(run for _, run in old.runs()), *old.retired)}
     lines: list[str] = []
     for case, run in sweep.runs():
@@ -74,7 +79,13 @@ def find_reusable(sweep: Sweep, others: Iterable[Sweep]) -> Iterator[tuple[Run, 
     Yields:
         ``(run, other_sweep, other_run)`` tuples, where ``other_run`` is the finished run to reuse.
     """
-    finished = {recipe: (other, run) for other in others for run, recipe in _recipes(other) if is_trained(other, run)}
+    seen = Fingerprints()
+    finished = {
+        recipe: (other, run)
+        for other in others
+        for run, recipe in _recipes(other)
+        if is_trained(other, run) and not find_changed_start(other, run, seen)
+    }
     for run, recipe in _recipes(sweep):
         if recipe in finished and not sweep.experiment_folder(run).exists():
             yield run, *finished[recipe]

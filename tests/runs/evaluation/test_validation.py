@@ -141,7 +141,7 @@ def test_validation_metrics_match_dlvr_evaluate(tmp_path, skip_frames, host_log)
     )
     assert 'flow (norm euclidean, crop border, crop_border 3), lpips (net alex, crop none, weights random' in text
     assert 'warp (flow dis, frames result, mask consistency, crop border, crop_border 3), ' in text
-    assert 'dists (size frame, weights random, seed 0: not DISTS), ' in text
+    assert 'dists (size frame, crop none, weights random, seed 0: not DISTS), ' in text
     assert 'own (crop_border 3)' in text
 
 
