@@ -16,7 +16,6 @@ from dlvr_plugin.cli.arguments import (
     add_jobs,
     add_video_flags,
     check_least,
-    options_of,
     read_video_flags,
     reject_unused,
 )
@@ -25,7 +24,7 @@ from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.files import append_line
 from dlvr_plugin.core.platforms import format_command
 from dlvr_plugin.options.arguments import input_path, input_text
-from dlvr_plugin.runs.evaluation.protocol import Protocol
+from dlvr_plugin.runs.evaluation.protocol import REGIONS, Protocol, with_regions
 
 if TYPE_CHECKING:
     from dlvr_plugin.data.clips.clip_reader import ClipReader
@@ -33,13 +32,15 @@ if TYPE_CHECKING:
     from dlvr_plugin.tools.scoring.compared_clips import ComparedClips
 
 _JOURNAL = '.measured.jsonl'
-_BICUBIC = 'bicubic'
 _DEFAULT_METRICS = ('psnr', 'ssim', 'tof')  # if ground truth is available
 _NETWORKS: dict[WeightedNetwork, tuple[str, str]] = {
     'lpips': ('LPIPS', 'backbone weights for LPIPS'),
     'dists': ('DISTS', 'VGG16 backbone weights for DISTS'),
     'raft': ('RAFT', 'RAFT weights for --warping-flow raft'),
 }
+# The settings that a metric has built in, so that repeating them is not a mistake.
+_BUILT_IN = {'psnr_y': ('color_space', 'y'), 'ssim_y': ('color_space', 'y'), 'flicker': ('warping_frames', 'result')}
+_FIXES = {'raft': 'Compute warping_error or flicker with --warping-flow raft', 'crop': 'Set their region to border'}
 
 
 def add_parser(commands: Any) -> None:
@@ -136,7 +137,7 @@ def _add_protocol(group: Any) -> None:
         kind = {'choices': get_args(annotation)} if get_args(annotation) else {'type': annotation, 'metavar': 'N'}
         group.add_argument(
             f'--{field.name.replace("_", "-")}',
-            default=field.default,
+            default=None if field.name in ('crop_border', *REGIONS) else field.default,  # see with_regions
             help=f'{doc} (default: {field.default})'.replace('%', '%%'),
             **kind,
         )
@@ -153,13 +154,16 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.metrics.spec import check_metrics, check_references
     from dlvr_plugin.runs.checks.shifts import describe_shifts
     from dlvr_plugin.tools.report.evaluation_tables import check_folder, format_evaluation, write_evaluation
+    from dlvr_plugin.tools.scoring.evaluation_file import BICUBIC
     from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
 
     check_least(args, 1, 'jobs')
     device = choose_device(args.device, '--device')
-    protocol = options_of(args, Protocol)
+    given = {each.name: value for each in fields(Protocol) if (value := getattr(args, each.name)) is not None}
+    protocol = Protocol(**with_regions(given))
     if args.metrics:
         check_metrics(args.metrics)
+    _reject_ignored_flags(args, protocol)
     gt, lq, results = _open_clips(args)
     metrics = args.metrics or _choose_metrics(args, gt or lq or next(iter(results.values())))
     load = partial(_load_network, args, protocol, device)
@@ -173,7 +177,7 @@ def run(args: argparse.Namespace) -> None:
             check_folder(args.out)
         run = EvaluationRun(
             gt,
-            {_BICUBIC: _make_bicubic(args, gt, lq, results), **results} if args.bicubic else results,
+            {BICUBIC: _make_bicubic(args, gt, lq, results), **results} if args.bicubic else results,
             lq=lq,
             metrics=[spec.name for spec in measured],
             not_measured=missing,
@@ -228,12 +232,38 @@ def _open_clips(
     return gt, lq, results
 
 
+def _default_metrics(args: argparse.Namespace) -> list[str]:
+    from dlvr_plugin.metrics.spec import metrics_without_truth
+
+    return list(_DEFAULT_METRICS) if args.gt else metrics_without_truth(has_input=args.input is not None)
+
+
+def _reject_ignored_flags(args: argparse.Namespace, protocol: Protocol) -> None:
+    """Raise InvalidValueError for a protocol or weights flag that affects none of the requested metrics."""
+    from dlvr_plugin.metrics import METRICS
+
+    names = args.metrics or _default_metrics(args)
+    specs = [protocol.specify(METRICS[name]) for name in names]
+    used = {key for spec in specs for key in protocol.effective_keys(spec)}
+    used |= {key for name, (key, value) in _BUILT_IN.items() if name in names and getattr(args, key) == value}
+    if not args.crop_border:  # whole frames have no border to crop
+        used.add('crop_border')
+    unused = [key for spec in METRICS.values() for key in spec.settings.values() if key not in used]
+    networks = {spec.weights.name for spec in specs if spec.weights}
+    unused += [f'{name}_{kind}' for name in _NETWORKS if name not in networks for kind in ('weights', 'random_weights')]
+    for key in unused:
+        if getattr(args, key) != args.parser.get_default(key):
+            fix = _FIXES.get(key.partition('_')[0], 'Add a metric that uses it to --metrics')
+            raise InvalidValueError(
+                f'--{key.replace("_", "-")} has no effect on the metrics {" ".join(names)}. {fix}, or remove the flag.'
+            )
+
+
 def _choose_metrics(args: argparse.Namespace, reference: 'ComparedClips') -> list[str]:
     """Return the default metrics, without the temporal ones if a clip has only one frame to evaluate."""
     from dlvr_plugin.metrics import METRICS
-    from dlvr_plugin.metrics.spec import metrics_without_truth
 
-    metrics = list(_DEFAULT_METRICS) if args.gt else metrics_without_truth(has_input=args.input is not None)
+    metrics = _default_metrics(args)
     per_frame = [name for name in metrics if METRICS[name].looks_at == 'frame']
     for clip in reference.names:
         if (not args.clips or clip in args.clips) and reference.num_frames(clip) in (1, 2 * args.skip_frames + 1):
@@ -251,14 +281,15 @@ def _make_bicubic(
     from dlvr_plugin.tools.scoring.bicubic import enlarge_clips, find_scale
     from dlvr_plugin.tools.scoring.clip_matching import Reference, match_clips
     from dlvr_plugin.tools.scoring.compared_clips import ComparedClips
+    from dlvr_plugin.tools.scoring.evaluation_file import BICUBIC
 
     if lq is None or args.out is None:
         raise InvalidValueError('--bicubic requires --input (the clips to upscale) and --out (where to save them).')
-    if _BICUBIC in results:
+    if BICUBIC in results:
         raise InvalidValueError(
-            f'--results already contains a method named {_BICUBIC}. Rename that method or omit --bicubic.'
+            f'--results already contains a method named {BICUBIC}. Rename that method or omit --bicubic.'
         )
-    folder, reference = args.out / _BICUBIC, Reference.choose(gt, lq, results)
+    folder, reference = args.out / BICUBIC, Reference.choose(gt, lq, results)
     check_not_input(folder, [each.root for each in (gt, *results.values()) if each])
     clips = match_clips(reference, results, args.clips, match=args.match)
     match_clips(reference, {'input': lq}, clips, match=args.match)

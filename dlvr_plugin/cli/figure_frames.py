@@ -26,6 +26,7 @@ from dlvr_plugin.tools.report.table_formats import heading_of
 from dlvr_plugin.tools.scoring.clip_matching import find_mod_crop, mod_crop, size_of
 from dlvr_plugin.tools.scoring.compared_clips import ComparedClips, EvaluatedClips, pair_clips
 from dlvr_plugin.tools.scoring.evaluation_file import (
+    BICUBIC,
     GROUND_TRUTH,
     INPUT,
     Evaluation,
@@ -137,7 +138,8 @@ def _find_roots(args: argparse.Namespace, evaluation: Evaluation | None) -> dict
         if 'input' in evaluation:
             label = input_label(evaluation['input']['scale'])
             check_method_names(roots)
-            roots = {label: Path(evaluation['input']['root']), **roots}
+            if BICUBIC not in map(str.lower, roots):  # that method is the upscaled input, and has scores
+                roots = {label: Path(evaluation['input']['root']), **roots}
     elif not roots or not gt_root:
         raise InvalidValueError('Missing inputs. Pass --gt DIR together with --results NAME=DIR, or --evaluation DIR.')
     return {**roots, GROUND_TRUTH: gt_root} if gt_root else roots

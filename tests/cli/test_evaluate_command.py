@@ -59,7 +59,11 @@ def test_evaluate_prints_table_and_writes_output_files(folders, capsys):
     assert sum(values) / len(values) == pytest.approx(means['strong']['psnr'])
     assert [row['tof'] == '' for row in rows[:8]] == [True] * 3 + [False] * 3 + [True] * 2
     interval = content['methods']['strong']['intervals']['psnr']
-    assert interval['frames'][0] <= means['strong']['psnr'] <= interval['frames'][1]
+    assert interval['clips'][0] <= means['strong']['psnr'] <= interval['clips'][1]
+    difference = content['methods']['middle']['differences']['strong']['psnr']
+    assert difference['mean'] == pytest.approx(second['psnr'] - means['strong']['psnr'])
+    assert difference['interval'][0] < difference['mean'] < difference['interval'][1]
+    assert 'Difference from strong' in printed
 
 
 def test_bicubic_baseline_is_upscaled_from_the_input(folders):

@@ -71,6 +71,7 @@ def test_data_prepare_resumes_legacy_datasets(release, host_log):
 def test_old_evaluation_results_can_be_loaded_and_reproduced(release):
     before = json.loads(Path('evaluation/metrics.json').read_text())['methods']
     results = ['--results', 'ours=gt', 'other=other', '--crop-border', '4', '--skip-frames', '0', '--jobs', '1']
+    results += ['--tof-crop', 'none']  # these releases did not apply the border to tOF
     assert main(['report', 'evaluation']) == 0
     assert main(['evaluate', '--gt', 'gt', *results, '--metrics', 'ssim', 'tof', '--out', 'evaluation']) == 0
     after = json.loads(Path('evaluation/metrics.json').read_text())['methods']

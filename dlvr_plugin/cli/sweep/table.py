@@ -18,7 +18,7 @@ def add_parser(commands: Any) -> None:
         'table',
         help='print a results table that compares the configurations of a sweep',
         description='Print a paper-style results table for a sweep. For each configuration, the table shows the mean '
-        'over seeds and clips, 95% bootstrap confidence intervals, and paired differences from a baseline '
+        'over seeds and clips, 95% confidence intervals, and paired differences from a baseline '
         'configuration. If the sweep is unfinished, only the runs evaluated so far are included.',
     )
     add_sweep(parser)

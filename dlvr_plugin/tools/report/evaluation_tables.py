@@ -1,6 +1,6 @@
 """The tables of an evaluation, and the output folder that holds them and ``metrics.json``."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from functools import partial
 from pathlib import Path
 
@@ -15,35 +15,42 @@ from dlvr_plugin.tools.report.table_formats import (
     Table,
     describe_infinite,
     format_csv_rows,
-    format_value,
+    format_difference,
+    format_interval,
     heading_of,
     mark_ranks,
     render,
 )
-from dlvr_plugin.tools.scoring.bootstrap import MIN_CLIPS
 from dlvr_plugin.tools.scoring.evaluation_file import FILE_NAME, Evaluation, read_evaluation
+from dlvr_plugin.tools.scoring.intervals import estimate_method
 
 
 def format_evaluation(evaluation: Evaluation, style: Style) -> str:
     """Format the mean scores as in Table 2 of the paper, with the evaluation settings.
 
-    The text styles also show the means of each clip, if there are several, and the confidence intervals.
+    The confidence intervals, the paired differences and the means of each clip accompany that table. In LaTeX, they are
+    commented out, so that a document can include the file as a single table.
     """
-    methods, clips = evaluation['methods'], evaluation['clips']
-    tables, title, is_text = [], 'Method', style in ('terminal', 'text')
-    if is_text and len(clips) > 1:
+    methods, clips, is_text = evaluation['methods'], evaluation['clips'], style in ('terminal', 'text')
+    noun = 'images' if all(len(each['frames']) == 1 for each in clips.values()) else 'clips'
+    title = f'mean of {len(clips)} {noun}' if is_text and len(clips) > 1 else 'Method'
+    main = _means(evaluation, title, {name: each['mean'] for name, each in methods.items()})
+    notes, by_clip, intervals = describe_infinite(evaluation), [], []
+    if len(clips) > 1:
         for clip in clips:
             means = {name: each['clips'][clip]['mean'] for name, each in methods.items()}
-            tables.append(_means(evaluation, clip, means))
-        noun = 'images' if all(len(each['frames']) == 1 for each in clips.values()) else 'clips'
-        title = f'mean of {len(clips)} {noun}'
-    tables.append(_means(evaluation, title, {name: each['mean'] for name, each in methods.items()}))
-    if is_text:
-        tables.append(_intervals(evaluation))
-    notes = describe_infinite(evaluation)
+            by_clip.append(_means(evaluation, clip, means))
+        intervals = _intervals(evaluation)
+        notes.append(f"The 95% confidence intervals are Student's, over {len(clips)} {noun}. Differences are paired.")
+    elif is_text:
+        notes.append(f'Confidence intervals require at least two {noun}.')
     if multiple := evaluation['protocol'].get('mod_crop'):
         notes.append(f'Frames are cropped at the bottom and right to a multiple of {multiple} pixels.')
-    return render(tables, [*notes, format_protocol(evaluation['protocol'])], style)
+    notes.append(format_protocol(evaluation['protocol']))
+    if style == 'latex':
+        others = render([*intervals, *by_clip], [], style).splitlines()
+        return render([main], notes, style) + ''.join(f'% {line}'.rstrip() + '\n' for line in others)
+    return render([*by_clip, main, *intervals] if is_text else [main, *intervals, *by_clip], notes, style)
 
 
 def format_csv(evaluation: Evaluation) -> str:
@@ -71,20 +78,28 @@ def _means(evaluation: Evaluation, title: str, means: Mapping[str, Mapping[str, 
     return Table([title, *map(heading_of, evaluation['metrics'].values())], rows)
 
 
-def _intervals(evaluation: Evaluation) -> Table:
-    """Return a table of the bootstrap confidence intervals of the mean scores."""
-    rows, num_clips = [], len(evaluation['clips'])
-    for method, entry in evaluation['methods'].items():
-        for drawn in ('frames', 'clips') if num_clips >= MIN_CLIPS else ('frames',):
-            cells = []
-            for metric, description in evaluation['metrics'].items():
-                bounds: Sequence[float] | None = entry['intervals'][metric][drawn]  # type: ignore[literal-required]
-                decimals = description['decimals']
-                cells.append('-' if bounds is None else ' to '.join(format_value(bound, decimals) for bound in bounds))
-            rows.append([method, drawn, *cells])
-    labels = [metric['label'] for metric in evaluation['metrics'].values()]
-    notes = [f'Confidence intervals over clips require at least {MIN_CLIPS} clips, got {num_clips}.']
-    return Table(['95% interval (bootstrap)', 'resampled', *labels], rows, notes=notes * (num_clips < MIN_CLIPS))
+def _intervals(evaluation: Evaluation) -> list[Table]:
+    """Return the tables of the confidence intervals, and of each method's differences from the preceding methods."""
+    methods, metrics = list(evaluation['methods']), evaluation['metrics']
+
+    def table(title: str, rows: list[str], reference: str | None = None) -> Table:
+        form = format_interval if reference is None else format_difference
+        cells = [
+            [
+                row,
+                *(
+                    form(estimate_method(evaluation, name, row, reference), metrics[name]['decimals'])
+                    for name in metrics
+                ),
+            ]
+            for row in rows
+        ]
+        return Table([title, *map(heading_of, metrics.values())], cells)
+
+    differences = (
+        table(f'Difference from {each}', methods[after:], each) for after, each in enumerate(methods[:-1], 1)
+    )
+    return [table('95% interval', methods), *differences]
 
 
 _FORMATS: dict[str, Callable[[Evaluation], str]] = {

@@ -25,6 +25,7 @@ from dlvr_plugin.runs.evaluation.json_text import format_json
 from dlvr_plugin.tools.report.tradeoff import Pair, list_findings, parse_pair
 from dlvr_plugin.tools.scoring.compared_clips import EvaluatedClips, check_remaining, choose_clips, open_all
 from dlvr_plugin.tools.scoring.evaluation_file import Evaluation, read_evaluation
+from dlvr_plugin.tools.scoring.intervals import estimate_method
 
 MARK = '<meta name="generator" content="dlvr report">'
 _PARTS = Path(__file__).with_name('page')
@@ -63,10 +64,14 @@ def collect_data(
     """
     methods = list(evaluation['methods'].values())
     results = [*methods, *[None] * (len(names) - len(methods))]
+    intervals = {
+        name: {metric: estimate_method(evaluation, metric, name).interval for metric in evaluation['metrics']}
+        for name in evaluation['methods']
+    }
     return {
         'metrics': [{'name': name, **metric} for name, metric in evaluation['metrics'].items()],
         'methods': [
-            {'name': name, 'mean': result and result['mean'], 'intervals': result and result['intervals']}
+            {'name': name, 'mean': result and result['mean'], 'intervals': result and intervals[name]}
             for name, result in zip(names, results, strict=True)
         ],
         'first_shown': [names.index(name) for name in reversed(pairs[0])] if pairs else [0, min(1, len(names) - 1)],

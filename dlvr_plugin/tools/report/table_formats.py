@@ -7,11 +7,12 @@ import io
 import math
 import re
 import unicodedata
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Literal, NamedTuple
 
 from dlvr_plugin.tools.report.text_table import format_table
 from dlvr_plugin.tools.scoring.evaluation_file import Evaluation, MetricEntry
+from dlvr_plugin.tools.scoring.intervals import Estimate
 
 MATH = re.compile(r'(?<!\\)(\$[^$]+(?<!\\)\$)(?!\d)')
 """Matches inline math, but not the prices in '$5 or $10'. Splitting with it puts the math at the odd positions."""
@@ -136,6 +137,29 @@ def format_value(value: float, decimals: int) -> str:
     if math.isnan(value):
         return '-'
     return '∞' if value == float('inf') else f'{value:.{decimals}f}'
+
+
+def format_interval(estimate: Estimate | None, decimals: int, form: Callable[[float, int], str] = format_value) -> str:
+    """Format the bounds of a confidence interval, or return ``-`` if there is none."""
+    if estimate is None or estimate.interval is None:
+        return '-'
+    return ' to '.join(form(bound, decimals) for bound in estimate.interval)
+
+
+def format_difference(estimate: Estimate | None, decimals: int) -> str:
+    """Format a difference with its confidence interval in parentheses, or return ``-`` if it is undefined."""
+    if estimate is None or math.isnan(estimate.value):
+        return '-'
+    interval = f' ({format_interval(estimate, decimals, _format_signed)})' if estimate.interval else ''
+    return _format_signed(estimate.value, decimals) + interval
+
+
+def _format_signed(value: float, decimals: int) -> str:
+    """Format a difference with an explicit sign, unless it rounds to zero."""
+    if math.isinf(value):
+        return '+∞' if value > 0 else '-∞'
+    text = f'{value:+.{decimals}f}'
+    return text if float(text) else text[1:]
 
 
 def describe_infinite(evaluation: Evaluation) -> list[str]:

@@ -2,6 +2,7 @@
 
 import functools
 import math
+import re
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, cast
@@ -26,6 +27,8 @@ GROUND_TRUTH = 'GT'
 """Name of the ground truth in figures and reports. Methods cannot use this name."""
 INPUT, ENLARGED_INPUT = 'Input', 'Input (bicubic)'
 """Names of the low-quality input at its original and upscaled size. Reserved if the evaluation has an input."""
+BICUBIC = 'bicubic'
+"""Name of the method that ``dlvr evaluate --bicubic`` adds."""
 Count = Annotated[int, Range(minimum=1, maximum=2**31 - 1)]
 Value = Annotated[float, Range(minimum=-math.inf)]
 """Any number, including infinity, which is the PSNR of identical frames."""
@@ -106,10 +109,22 @@ class ClipResult(TypedDict):
 
 
 class Interval(TypedDict):
-    """Frame-level and clip-level bootstrap confidence intervals. Each is None if there are too few samples."""
+    """The 95% confidence interval of a mean. Tables and reports compute it again from the means of the clips.
+
+    Attributes:
+        frames: None, because the frames of a clip are not independent samples.
+        clips: The interval over clips, or None if there is only one.
+    """
 
     frames: Annotated[list[Value], Length(2, 2)] | None
     clips: Annotated[list[Value], Length(2, 2)] | None
+
+
+class Difference(TypedDict):
+    """The mean paired difference between two methods, and its 95% confidence interval over clips."""
+
+    mean: Mean
+    interval: Annotated[list[Value], Length(2, 2)] | None
 
 
 class MethodEntry(TypedDict):
@@ -118,6 +133,7 @@ class MethodEntry(TypedDict):
     root: str
     mean: dict[str, Mean]
     intervals: NotRequired[dict[str, Interval]]
+    differences: NotRequired[dict[str, dict[str, Difference]]]  # from each preceding method, by its name and the metric
     clips: dict[str, ClipResult]
 
 
@@ -179,6 +195,20 @@ def check_method_names(names: Iterable[str]) -> None:
             raise InvalidValueError(f'The name {name} is reserved for the low-quality input. Choose a different name.')
 
 
+def without_folders(protocol: dict[str, Any]) -> dict[str, Any]:
+    """Reduce the paths in a protocol to file names, because tables and reports show it and are shared.
+
+    >>> without_folders({'lpips_weights': '/home/ann/alex.pth (SHA-256 7be5be79)', 'cut_videos': 'a/b ends; c/d ends'})
+    {'lpips_weights': 'alex.pth (SHA-256 7be5be79)', 'cut_videos': 'b ends; d ends'}
+    """
+    reduced = dict(protocol)
+    for key, value in protocol.items():
+        if key.endswith('_weights') or key == 'cut_videos':
+            parts = str(value).split('; ') if key == 'cut_videos' else [str(value)]
+            reduced[key] = '; '.join(re.split(r'[/\\]', part)[-1] for part in parts)
+    return reduced
+
+
 def read_evaluation(folder: str | Path) -> Evaluation:
     """Read the ``metrics.json`` file from an output folder of ``dlvr evaluate --out``.
 
@@ -207,6 +237,7 @@ def read_evaluation(folder: str | Path) -> Evaluation:
         for entry in (method, *method['clips'].values()):
             entry['mean'] = {name: math.nan if mean is None else mean for name, mean in entry['mean'].items()}
     upgrade_evaluation(content)
+    content['protocol'] = without_folders(content['protocol'])
     return cast(Evaluation, content)
 
 

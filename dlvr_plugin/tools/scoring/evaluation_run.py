@@ -19,11 +19,11 @@ from dlvr_plugin.core.workers import load_items
 from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.data.video.reading import VideoReading
 from dlvr_plugin.metrics import METRICS
+from dlvr_plugin.metrics.frames import resolve_crop
 from dlvr_plugin.metrics.spec import MetricNetwork, check_metrics, check_references
 from dlvr_plugin.options.run_options import ValidationOptions
 from dlvr_plugin.runs.evaluation.measuring import mean_over_clips, measurements_of
 from dlvr_plugin.runs.evaluation.protocol import Protocol
-from dlvr_plugin.tools.scoring.bootstrap import bootstrap_intervals
 from dlvr_plugin.tools.scoring.clip_matching import Match, Reference, check_sizes, match_clips
 from dlvr_plugin.tools.scoring.compared_clips import ComparedClips, pair_clips, stored_reading
 from dlvr_plugin.tools.scoring.evaluation_file import (
@@ -37,7 +37,9 @@ from dlvr_plugin.tools.scoring.evaluation_file import (
     MethodEntry,
     MetricEntry,
     check_method_names,
+    without_folders,
 )
+from dlvr_plugin.tools.scoring.intervals import estimate_method
 from dlvr_plugin.tools.scoring.parts import (
     Journal,
     Part,
@@ -162,6 +164,7 @@ class EvaluationRun:
             'clips': {clip: self._clip_entry(clip) for clip in self.clips},
             'methods': {method: self._method_entry(method, keys, hashes[method]) for method in self.results},
         }
+        _add_intervals(evaluation)
         if self.gt and gt_hashes:
             evaluation['gt_root'] = str(self.gt.root.resolve())
             for clip in self.clips:
@@ -264,7 +267,6 @@ class EvaluationRun:
         return {
             'root': str(self.results[method].root.resolve()),
             'mean': {metric: mean_over_clips(values, average) for metric, values in measured.items()},
-            'intervals': {metric: bootstrap_intervals(values, average) for metric, values in measured.items()},
             'clips': results,
         }
 
@@ -320,11 +322,24 @@ class EvaluationRun:
             described['not_measured'] = f'{labels} (missing weights or program; see the log of dlvr evaluate)'
         if self._cut_videos:
             described['cut_videos'] = '; '.join(self._cut_videos)
-        return described
+        return without_folders(described)
 
     def _versions(self) -> dict[str, str]:
         tools = {name: version() for spec in self.specs.values() for name, version in spec.tool_versions.items()}
         return {'python': platform.python_version(), **versions_of_packages(_PACKAGES), **tools}
+
+
+def _add_intervals(evaluation: Evaluation) -> None:
+    methods = evaluation['methods']
+    for index, (method, entry) in enumerate(methods.items()):
+        entry['intervals'], entry['differences'] = {}, {}
+        for metric in evaluation['metrics']:
+            bounds = estimate_method(evaluation, metric, method).interval
+            entry['intervals'][metric] = {'frames': None, 'clips': list(bounds) if bounds else None}
+            for reference in list(methods)[:index]:
+                mean, bounds = estimate_method(evaluation, metric, method, reference)
+                by_metric = entry['differences'].setdefault(reference, {})
+                by_metric[metric] = {'mean': mean, 'interval': list(bounds) if bounds else None}
 
 
 def suggest_evaluation(opt: dict[str, Any], options: dict[str, Any], results: Path) -> str:
@@ -333,7 +348,8 @@ def suggest_evaluation(opt: dict[str, Any], options: dict[str, Any], results: Pa
     name = opt['name'].replace('=', '_')
     name = name.lower() if name in (GROUND_TRUTH, INPUT) else name
     val = ValidationOptions.from_section(opt['val'])
-    protocol = Protocol(skip_frames=val.skip_frames, nan=val.nan, **_psnr_settings(opt['val']))
+    nan = val.nan or ('error' if flag == '--gt' else 'leave-out')  # no-reference metrics are undefined on flat frames
+    protocol = Protocol(skip_frames=val.skip_frames, nan=nan, **_psnr_settings(opt['val']))
     allow_cut = bool(options.get('allow_cut_videos'))
     try:
         reference = ComparedClips(Path(root).expanduser(), allow_cut_videos=allow_cut, reading=VideoReading())
@@ -354,6 +370,10 @@ def suggest_evaluation(opt: dict[str, Any], options: dict[str, Any], results: Pa
     for key, value in asdict(protocol).items():
         if value != getattr(Protocol, key):
             words += [f'--{key.replace("_", "-")}', value]
+    if protocol.crop_border not in (0, Protocol.crop_border):  # --crop-border would also apply to tOF
+        tofs = [each for each in opt['val']['metrics'].values() if each['type'] == 'calculate_tof']
+        region, _ = resolve_crop(tofs[0].get('crop'), tofs[0].get('crop_border')) if tofs else ('border', 0)
+        words += ['--tof-crop', region] if gt and region != 'border' else []
     words += ['--match', match] * (match != 'name') + ['--allow-cut-videos'] * allow_cut
     out = results.parents[1] / 'evaluation' / (options['name'] if len(opt['datasets']) > 1 else '')
     return f'Next: {format_command("dlvr", "evaluate", *words, "--out", out)}'

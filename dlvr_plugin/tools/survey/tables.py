@@ -29,9 +29,9 @@ from dlvr_plugin.tools.survey.tally import (
     Score,
     Tally,
     agreement,
-    binomial_p_value,
     bradley_terry,
     count_wins,
+    estimate_rate,
     exact_interval,
     expected_choice,
     list_exclusions,
@@ -107,15 +107,19 @@ def _notes(study: Study, tally: Tally) -> list[str]:
         f'switches in toggle view {rules.min_switches}, maximum number of failed checks {rules.max_failed_checks}.',
         f'Excluded answers: {_format_exclusions(excluded) or "none"}.',
         f'Images: {study.picture}. Placement and order were randomized per participant with seed {study.seed}.',
-        'The 95% confidence intervals (CI) are exact (Clopper-Pearson) and assume independent answers. Bootstrap '
-        'intervals resample participants. p-values are from a two-sided binomial test against no preference.',
+        "The 95% confidence intervals (CI) are exact (Clopper-Pearson), or Student's over the participants where "
+        'those are wider. They hold for these clips. p-values are from the matching two-sided test against no '
+        'preference.',
     ]
     votes = [vote for group in tally.groups for _, vote in group.votes]
     chose_a = sum(vote.chose_a for vote in votes)
     if votes:
-        notes.append(f'Position bias: A was chosen in {_percent_of(chose_a, len(votes))} of the valid answers.')
+        interval = estimate_rate((vote.participant, vote.chose_a) for vote in votes).interval
+        percent = _percent_of(chose_a, len(votes), interval)
+        notes.append(f'Position bias: A was chosen in {percent} of the valid answers.')
     if tally.same[1]:
-        notes.append(f'With identical images (n = {tally.same[1]}), A was chosen in {_percent_of(*tally.same)}.')
+        percent = _percent_of(*tally.same, exact_interval(*tally.same))
+        notes.append(f'With identical images (n = {tally.same[1]}), A was chosen in {percent}.')
     return notes
 
 
@@ -132,13 +136,11 @@ def _group_table(group: Group) -> Table:
         cells = [_NONE] * 4
         if num_votes:
             first, second = (f'{100 * part / num_votes:.1f}%' for part in (num_first, num_votes - num_first))
-            interval = _format_interval(exact_interval(num_first, num_votes))
-            cells = [first, interval, second, format_p_value(binomial_p_value(num_first, num_votes))]
+            interval, p_value = group.rate(clip)
+            cells = [first, _format_interval(interval), second, format_p_value(p_value)]
         rows.append([clip or _ALL, str(num_votes), str(ties), *cells])
     headers = ['clip', 'answers', 'no difference', group.pair[0], '95% interval', group.pair[1], 'p']
     lines = []
-    if (bootstrap := group.interval_of_participants()) is not None:
-        lines.append(f'Bootstrap interval over participants: {_format_interval(bootstrap)}.')
     if (found := agreement(group.questions())) is not None:
         kappa = 'undefined' if found.kappa is None else f'{found.kappa:.3f}'
         lines.append(f"Pairwise agreement between participants: {100 * found.observed:.1f}%, Fleiss' kappa {kappa}.")
@@ -166,10 +168,10 @@ def _paper_table(groups: Sequence[Group]) -> Table:
             ]
             known = [share for share in shares if share is not None]
             mean = sum(known) / len(known) if len(known) == len(clips) else None
-            num_first, num_votes = group.count()
-            interval = exact_interval(num_votes - num_first if is_second else num_first, num_votes)
+            low, high = group.rate().interval
+            interval = Interval(1 - high, 1 - low) if is_second else Interval(low, high)
             cells = [_NONE if share is None else f'{share:.1f}' for share in (*shares, mean)]
-            rows.append([name, *cells, _format_interval(interval) if num_votes else _NONE])
+            rows.append([name, *cells, _format_interval(interval) if group.votes else _NONE])
     return Table(['Method', *clips, _MEAN, 'Pooled 95% CI'], rows, MODE_NAMES[groups[0].mode].capitalize())
 
 
@@ -182,8 +184,7 @@ def format_p_value(value: float) -> str:
     return '< 0.0001' if value < 0.0001 else f'{value:.4f}'
 
 
-def _percent_of(count: int, total: int) -> str:
-    interval = exact_interval(count, total)
+def _percent_of(count: int, total: int, interval: Interval) -> str:
     return f'{100 * count / total:.1f}% (95% CI: {_format_interval(interval)})'
 
 
@@ -217,7 +218,7 @@ def _fill(axes: Axes, group: Group) -> None:
         axes.text(101, y, f' n = {num_votes}', va='center', fontsize=FONT_SIZE - 1)
         if not num_votes:
             continue
-        share, bounds = 100 * num_first / num_votes, [100 * bound for bound in exact_interval(num_first, num_votes)]
+        share, bounds = 100 * num_first / num_votes, [100 * bound for bound in group.rate(clip).interval]
         color = COLORS[1] if clip is None else COLORS[0]
         axes.plot(bounds, [y, y], color=color, linewidth=1.2, solid_capstyle='butt')
         axes.plot([share], [y], 'D' if clip is None else 'o', color=color, markersize=4)

@@ -3,7 +3,7 @@
 import math
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
@@ -11,12 +11,10 @@ import numpy as np
 from scipy import optimize, stats
 from scipy.sparse.csgraph import connected_components
 
-from dlvr_plugin.tools.scoring.bootstrap import DRAWS, SEED, interval_of
+from dlvr_plugin.tools.scoring.intervals import LEVEL, half_width, standard_error
 from dlvr_plugin.tools.survey.answers import StoredAnswer
 from dlvr_plugin.tools.survey.study import Comparison, Mode, Study, Turn
 
-LEVEL = 0.95
-"""Confidence level of all intervals."""
 Reason = Literal['failed check', 'too quick', 'no switch']
 """Reason for excluding an answer. If several reasons apply, only the first is counted."""
 
@@ -53,8 +51,41 @@ def binomial_p_value(num_for: int, num_answers: int) -> float:
     return float(stats.binomtest(num_for, num_answers).pvalue) if num_answers else 1.0
 
 
-def answers_needed(half_width: float) -> int:
-    """Return the minimum sample size for which the Clopper-Pearson interval has at most the given half-width.
+class Rate(NamedTuple):
+    """The uncertainty of a rate, and the p-value for the null hypothesis that it is 0.5."""
+
+    interval: Interval
+    p_value: float
+
+
+def estimate_rate(answers: Iterable[tuple[str, bool]]) -> Rate:
+    """Return the uncertainty of the fraction of true answers, which are given with their participants.
+
+    The exact statistics are too confident if participants have different tastes, and Student's statistics over the
+    participants are too confident if they happen to agree. The result is the more cautious of the two.
+    """
+    counts = _count(answers)
+    num_for, totals = sum(first for first, _ in counts), np.array([sum(each) for each in counts], int)
+    (low, high), p_value = exact_interval(num_for, int(totals.sum())), binomial_p_value(num_for, int(totals.sum()))
+    is_repeated = 1 < len(totals) < totals.sum()
+    if is_repeated and (error := standard_error(np.array(counts)[:, 0] / totals, totals)):
+        rate, degrees = num_for / int(totals.sum()), len(totals) - 1
+        half = half_width(error, degrees)
+        low, high = min(low, max(rate - half, 0.0)), max(high, min(rate + half, 1.0))
+        p_value = max(p_value, float(2 * stats.t.sf(abs(rate - 0.5) / error, degrees)))
+    return Rate(Interval(low, high), p_value)
+
+
+def _count(answers: Iterable[tuple[object, bool]]) -> list[tuple[int, int]]:
+    """Return the numbers of true and of false answers for each key."""
+    counts: dict[object, Counter[bool]] = {}
+    for key, answer in answers:
+        counts.setdefault(key, Counter())[answer] += 1
+    return [(count[True], count[False]) for count in counts.values()]
+
+
+def answers_needed(target: float) -> int:
+    """Return the minimum sample size for which the Clopper-Pearson interval has a half-width of at most ``target``.
 
     This assumes a proportion of 0.5, where the interval is widest.
 
@@ -62,10 +93,10 @@ def answers_needed(half_width: float) -> int:
     104
     """
     low, high = 1, 2
-    while widest_half(high) > half_width:
+    while widest_half(high) > target:
         low, high = high, 2 * high
     # The width decreases with the count, apart from small steps between odd and even counts.
-    return bisect_left(range(high), True, lo=low, key=lambda count: widest_half(count) <= half_width)
+    return bisect_left(range(high), True, lo=low, key=lambda count: widest_half(count) <= target)
 
 
 def widest_half(num_answers: int) -> float:
@@ -113,10 +144,13 @@ def bradley_terry(wins: np.ndarray) -> list[Score] | None:
     """Fit Bradley-Terry scores to an (M, M) matrix in which ``wins[i, j]`` counts the votes for method i over method j.
 
     Return None if the scores are undetermined, which happens if a method or a group of methods never won or never lost
-    against the rest. The confidence intervals are derived from the observed Fisher information.
+    against the rest. The confidence intervals are derived from the observed Fisher information. If ``wins`` has one
+    matrix per participant (P, M, M), they are at least as wide as Student's intervals over the participants.
 
     Source: Bradley and Terry, Rank analysis of incomplete block designs, 1952.
     """
+    by_participant = wins.reshape(-1, *wins.shape[-2:])
+    wins = by_participant.sum(0)
     num_strong, _ = connected_components(wins > 0, directed=True, connection='strong')
     if num_strong > 1:
         return None
@@ -125,8 +159,12 @@ def bradley_terry(wins: np.ndarray) -> list[Score] | None:
     weight = (wins + wins.T) * probability * probability.T
     information = np.diag(weight.sum(1)) - weight
     # Scores are defined only up to a constant. The pseudo-inverse gives the covariance of the zero-mean scores.
-    deviation = np.sqrt(np.diag(np.linalg.pinv(information)))
-    half_widths = float(stats.norm.ppf((1 + LEVEL) / 2)) * deviation
+    covariance = np.linalg.pinv(information)
+    half_widths = float(stats.norm.ppf((1 + LEVEL) / 2)) * np.sqrt(np.diag(covariance))
+    if (count := len(by_participant)) > 1:
+        surplus = (by_participant - (by_participant + by_participant.swapaxes(1, 2)) * probability).sum(2)  # (P, M)
+        influences = count * surplus @ covariance  # how the scores would move if all answered like one participant
+        half_widths = np.maximum(half_widths, [half_width(standard_error(each), count - 1) for each in influences.T])
     return [
         Score(float(score), Interval(float(score - each), float(score + each)))
         for score, each in zip(scores, half_widths, strict=True)
@@ -180,28 +218,13 @@ class Group:
 
     def questions(self) -> list[tuple[int, int]]:
         """Return the vote counts of the two methods as one ``(first, second)`` tuple per comparison."""
-        return self._count_by(lambda vote: vote.comparison)
+        return _count((vote.comparison, vote.prefers_first) for _, vote in self.votes)
 
-    def _count_by(self, key: Callable[[Vote], object]) -> list[tuple[int, int]]:
-        counts: dict[object, Counter[bool]] = {}
-        for _, vote in self.votes:
-            counts.setdefault(key(vote), Counter())[vote.prefers_first] += 1
-        return [(count[True], count[False]) for count in counts.values()]
-
-    def interval_of_participants(self) -> Interval | None:
-        """Compute a participant-level bootstrap confidence interval for the preference rate.
-
-        Unlike the Clopper-Pearson interval, this accounts for correlation between answers from the same participant.
-        It uses the percentile bootstrap with 2000 resamples and seed 0.
-
-        Returns:
-            The confidence interval, or None if there are fewer than two participants.
-        """
-        counts = np.array(self._count_by(lambda vote: vote.participant))
-        if len(counts) < 2:
-            return None
-        resampled = counts[np.random.default_rng(SEED).integers(0, len(counts), (DRAWS, len(counts)))].sum(1)
-        return Interval(*interval_of(resampled[:, 0] / resampled.sum(1)))
+    def rate(self, clip: str | None = None) -> Rate:
+        """Return the uncertainty of the first method's preference rate on ``clip``, or on all clips if it is None."""
+        return estimate_rate(
+            (vote.participant, vote.prefers_first) for name, vote in self.votes if clip in (None, name)
+        )
 
 
 @dataclass(frozen=True)
@@ -304,7 +327,7 @@ def _why_excluded(study: Study, answer: StoredAnswer, comparison: Comparison, re
 
 
 def count_wins(tally: Tally) -> list[tuple[list[str], np.ndarray]]:
-    """Return the method names and the pairwise win matrix for each connected group of three or more methods.
+    """Return the method names and the participants' win matrices for each connected group of three or more methods.
 
     Two methods are connected if they were compared directly or through a chain of other methods.
     """
@@ -318,12 +341,10 @@ def count_wins(tally: Tally) -> list[tuple[list[str], np.ndarray]]:
         names = [name for name in order if name in component]
         if len(names) < 3:
             continue
-        wins = np.zeros((len(names), len(names)), int)
+        wins: dict[str, np.ndarray] = {}
         for group in tally.groups:
-            if group.pair[0] in component:
-                first, second = (names.index(name) for name in group.pair)
-                num_first, num_votes = group.count()
-                wins[first, second] += num_first
-                wins[second, first] += num_votes - num_first
-        found.append((names, wins))
+            for _, vote in group.votes if group.pair[0] in component else ():
+                winner, loser = map(names.index, group.pair if vote.prefers_first else group.pair[::-1])
+                wins.setdefault(vote.participant, np.zeros((len(names), len(names)), int))[winner, loser] += 1
+        found.append((names, np.array([*wins.values()], int).reshape(-1, len(names), len(names))))
     return found

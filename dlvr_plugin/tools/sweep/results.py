@@ -1,24 +1,29 @@
 """Loads the results of a sweep, checks that they are comparable, and combines and summarizes them."""
 
-import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import numpy as np
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.tools.report.tradeoff import parse_checkpoint
-from dlvr_plugin.tools.scoring.bootstrap import Estimate, Scores, estimate_at_equal, estimate_difference, estimate_mean
 from dlvr_plugin.tools.scoring.evaluation_file import (
     GROUND_TRUTH,
     Evaluation,
     MethodEntry,
     MetricEntry,
     read_evaluation,
+)
+from dlvr_plugin.tools.scoring.intervals import (
+    Estimate,
+    Scores,
+    estimate_at_equal,
+    estimate_difference,
+    estimate_mean,
+    scores_of,
 )
 from dlvr_plugin.tools.sweep.run_state import Fingerprints, has_current_scores
 from dlvr_plugin.tools.sweep.sweep_folder import Case, Sweep
@@ -180,16 +185,9 @@ def choose_metrics(
     return {name: results.metrics[name] for name in wanted or results.metrics}
 
 
-def scores_of(results: SweepResults, metric: str, evaluations: Sequence[Evaluation], clips: Sequence[str]) -> Scores:
+def _scores(results: SweepResults, metric: str, evaluations: Sequence[Evaluation], clips: Sequence[str]) -> Scores:
     """Return the per-clip scores of a metric, with one row per evaluation."""
-    values, weights = np.empty((2, len(evaluations), len(clips)))
-    for row, evaluation in enumerate(evaluations):
-        for column, clip in enumerate(clips):
-            result = result_of(evaluation)['clips'][clip]
-            values[row, column] = result['mean'][metric]
-            num_frames = sum(value is not None and math.isfinite(value) for value in result['frames'][metric])
-            weights[row, column] = max(num_frames, 1) if results.protocol.get('average') == 'frame' else 1
-    return Scores(values, weights)
+    return scores_of(list(map(result_of, evaluations)), metric, clips, results.protocol.get('average'))
 
 
 def combine(results: SweepResults, seed: int) -> Evaluation:
@@ -253,10 +251,10 @@ def summarise(
         summaries[name] = CaseSummary(
             num_runs=len(runs),
             num_wanted=case.num_wanted,
-            means={metric: estimate_mean(scores_of(results, metric, runs, chosen)) for metric in names if runs},
+            means={metric: estimate_mean(_scores(results, metric, runs, chosen)) for metric in names if runs},
             differences={
                 metric: estimate_difference(
-                    *(scores_of(results, metric, each, chosen) for each in zip(*pairs, strict=True))
+                    *(_scores(results, metric, each, chosen) for each in zip(*pairs, strict=True))
                 )
                 for metric in names
                 if pairs
@@ -291,10 +289,10 @@ def compare_series(
         if not runs:
             continue
         columns = list(zip(*runs, strict=True))  # the reference first, then each member
-        levels = [scores_of(results, equal, each, results.clips) for each in columns]
+        levels = [_scores(results, equal, each, results.clips) for each in columns]
         compared[name] = {}
         for metric in (each for each in metrics if each != equal):
-            values = [scores_of(results, metric, each, results.clips) for each in columns]
+            values = [_scores(results, metric, each, results.clips) for each in columns]
             own, *members = zip(levels, values, strict=True)
             compared[name][metric] = estimate_at_equal(members, own)
     if not compared:

@@ -1,7 +1,7 @@
 """Sweep result tables in the style of the paper's Table 4, formatted as text, Markdown, LaTeX or CSV."""
 
 import math
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Literal
 
@@ -11,17 +11,18 @@ from dlvr_plugin.tools.report.table_formats import (
     Style,
     Table,
     format_csv_rows,
+    format_difference,
+    format_interval,
     format_value,
     heading_of,
     mark_ranks,
     render,
 )
-from dlvr_plugin.tools.scoring.bootstrap import MIN_VALUES, Estimate
 from dlvr_plugin.tools.scoring.evaluation_file import MetricEntry
+from dlvr_plugin.tools.scoring.intervals import Estimate
 from dlvr_plugin.tools.sweep.results import CaseSummary, SweepResults, choose_metrics, compare_series, summarise
 
 _NONE = '-'
-_FEW = 5  # with fewer seeds or clips than this, interval coverage is well below the nominal 95%
 _CSV_COLUMNS = ('case', 'clip', 'metric', 'runs', 'runs_wanted', 'mean', 'low', 'high')
 _CSV_DIFFERENCES = ('reference', 'difference', 'difference_low', 'difference_high', 'at_equal')
 
@@ -110,7 +111,7 @@ def _tables(content: TableContent) -> list[Table]:
     intervals, differences = [], []
     for case, summary in content.summaries.items():
         means = [(summary.means.get(name), metric['decimals']) for name, metric in content.metrics.items()]
-        intervals.append([case, *(_format_interval(*mean, format_value) for mean in means)])
+        intervals.append([case, *(format_interval(*mean) for mean in means)])
         if case != content.reference:
             differences.append(_difference_row(content, case, summary.differences))
     tables.append(Table(['95% interval', *metrics], intervals))
@@ -125,7 +126,7 @@ def _tables(content: TableContent) -> list[Table]:
 
 def _difference_row(content: TableContent, name: str, differences: Mapping[str, Estimate]) -> list[str]:
     changes = [(differences.get(metric), entry['decimals']) for metric, entry in content.metrics.items()]
-    return [name, *(_format_difference(*change) for change in changes)]
+    return [name, *(format_difference(*change) for change in changes)]
 
 
 def _mean_rows(content: TableContent, summaries: Mapping[str, CaseSummary]) -> list[list[Cell]]:
@@ -149,46 +150,16 @@ def _format_runs(summary: CaseSummary) -> str:
     return str(summary.num_runs) if summary.is_whole else f'{summary.num_runs} of {summary.num_wanted}'
 
 
-def _format_interval(estimate: Estimate | None, decimals: int, form: Callable[[float, int], str]) -> str:
-    if estimate is None or estimate.interval is None:
-        return _NONE
-    return ' to '.join(form(bound, decimals) for bound in estimate.interval)
-
-
-def _format_difference(estimate: Estimate | None, decimals: int) -> str:
-    if estimate is None or math.isnan(estimate.value):  # NaN if both means are infinite
-        return _NONE
-    interval = _format_interval(estimate, decimals, _format_signed)
-    return _format_signed(estimate.value, decimals) + ('' if interval == _NONE else f' ({interval})')
-
-
-def _format_signed(value: float, decimals: int) -> str:
-    """Format a difference with an explicit sign, unless it rounds to zero."""
-    if math.isinf(value):
-        return '+∞' if value > 0 else '-∞'
-    text = f'{value:+.{decimals}f}'
-    return text if float(text) else text[1:]
-
-
 def _notes(content: TableContent) -> list[str]:
     summaries = content.summaries
     num_clips = content.num_clips
     clips = f'{num_clips} clip{"" if num_clips == 1 else "s"}'
-    notes = [
-        f'Means over seeds and {clips}, with 95% bootstrap confidence intervals. Differences are paired by seed and '
-        'clip.'
-    ]
+    notes = [f"Means over seeds and {clips}, with Student's 95% intervals. Differences are paired by seed and clip."]
     single = [case for case, summary in summaries.items() if summary.num_runs == 1]
-    if single and num_clips >= MIN_VALUES:
+    if single and num_clips > 1:
         notes.append(f'Single run: {", ".join(single)}. These intervals reflect variation across clips, not seeds.')
     if num_clips == 1:
         notes.append('Single clip: the intervals reflect variation across seeds, not clips.')
-    fewest = min((summary.num_runs for summary in summaries.values() if summary.num_runs > 1), default=_FEW)
-    if num_clips < _FEW or fewest < _FEW:
-        notes.append(
-            f'With fewer than {_FEW} seeds or clips, the intervals have less than 95% coverage. An interval requires '
-            f'at least {MIN_VALUES} scores.'
-        )
     if unfinished := [f'{case} ({_format_runs(each)})' for case, each in summaries.items() if not each.is_whole]:
         notes.append(f'Unfinished and not ranked: {", ".join(unfinished)}.')
     if content.at_equal is not None:

@@ -48,11 +48,24 @@ def test_tables_handle_single_method_and_infinite_values():
 
 def test_table_warns_about_too_few_clips_for_confidence_intervals():
     evaluation = make_evaluation({'x': (30, 1), 'y': (31, 1)})
-    assert 'at least 3 clips' in format_evaluation(evaluation, 'terminal')
+    assert 'at least two' in format_evaluation(evaluation, 'terminal')
     evaluation['clips'] = dict.fromkeys('abc', evaluation['clips']['a'])
     for method in evaluation['methods'].values():
         method['clips'] = dict.fromkeys('abc', method['clips']['a'])
-    assert 'at least 3 clips' not in format_evaluation(evaluation, 'terminal')
+    assert 'at least two' not in format_evaluation(evaluation, 'terminal')
+
+
+def test_table_files_have_the_clips_and_the_intervals():
+    evaluation = make_evaluation({'x': (30, 1), 'y': (31, 1)})
+    evaluation['clips']['b'] = evaluation['clips']['a']
+    for method, psnr in zip(evaluation['methods'].values(), (20, 21.2), strict=True):
+        method['clips']['b'] = {'mean': {'psnr': psnr, 'tof': 1}, 'frames': {}}
+    markdown, latex = (format_evaluation(evaluation, style) for style in ('markdown', 'latex'))
+    for part in ('| 95% interval |', '| Difference from x |', '| y | +1.10 (-0.17 to +2.37) |', '| y | **21.20** |'):
+        assert part in markdown
+    assert '% y & +1.10 ($-$0.17 to +2.37) &' in latex
+    assert '% b & PSNR' in latex
+    assert latex.count('\n\\begin{tabular}') == 1
 
 
 def test_special_characters_in_table_names_are_escaped():

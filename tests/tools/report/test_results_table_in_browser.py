@@ -36,10 +36,10 @@ def test_table_marks_best_values_and_sorts_by_column(page):
 
 def test_checkbox_shows_confidence_intervals(page):
     cell = page.locator('#results tbody td').nth(1)
-    expect(cell).to_have_attribute('title', re.compile('95%.*0.265 – 0.285'))
+    expect(cell).to_have_attribute('title', re.compile('95%.*0.275 – 0.275'))
     expect(cell.locator('small')).to_have_count(0)
     page.check('#show-intervals')
-    expect(cell.locator('small')).to_have_text('0.265 – 0.285')
+    expect(cell.locator('small')).to_have_text('0.275 – 0.275')
 
 
 @pytest.fixture

@@ -115,7 +115,8 @@ def test_missing_required_keys_are_rejected(evaluated):
             for key in keys[:-1]:
                 section = section[key]
             del section[keys[-1]]
-            is_optional = keys[0] == 'methods' and (len(keys) == 2 or keys[-1] == 'intervals')
+            is_derived = keys[-1] == 'intervals' or ('differences' in keys and len(keys) <= 5)
+            is_optional = keys[0] == 'methods' and (len(keys) == 2 or is_derived)
             with contextlib.nullcontext() if is_optional else pytest.raises(DataError):
                 check_evaluation(edited)
 

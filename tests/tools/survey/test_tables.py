@@ -55,7 +55,7 @@ def test_terminal_output_includes_all_statistics(table_8):
     text = format_results(study, tally, 'text')
     num_first, num_votes = tally.groups[0].count('0003')
     assert re.search(rf'0003 +{num_votes} +0 +{100 * num_first / num_votes:.1f}% +\d+\.\d to \d+\.\d%', text)
-    for part in ('< 0.0001', 'over participants', "Fleiss' kappa", '30 invited', 'seed 0'):
+    for part in ('< 0.0001', 'over the participants', "Fleiss' kappa", '30 invited', 'seed 0'):
         assert part in text
     assert 'Bradley-Terry' not in text  # each method is compared with only one other method
 

@@ -81,7 +81,7 @@ def test_tally_includes_incomplete_sessions():
     assert (tally.num_started, tally.num_finished, tally.groups[0].count()) == (30, 0, (150, 150))
 
 
-def test_bootstrap_interval_widens_when_participants_disagree():
+def test_interval_widens_when_participants_disagree():
     study = plain_study(PAIRS, CLIPS, participants=40, checks=0)
     answers = simulate(study, lambda _: 0.5, seed=0)
     first = {each.token for each in study.participants[:20]}
@@ -91,10 +91,10 @@ def test_bootstrap_interval_widens_when_participants_disagree():
         for each in answers
     ]
     group = count_answers(study, split).groups[0]
-    exact, bootstrap = exact_interval(*group.count()), group.interval_of_participants()
+    exact, wider = exact_interval(*group.count()), group.rate().interval
     # Each half of the participants always prefers a different method, so the precision matches 40 coin flips.
-    assert bootstrap.high - bootstrap.low == pytest.approx(2 * 1.96 * 0.5 / 40**0.5, rel=0.1)
-    assert bootstrap.high - bootstrap.low > 3 * (exact.high - exact.low)
+    assert wider.high - wider.low == pytest.approx(2 * 1.96 * 0.5 / 40**0.5, rel=0.1)
+    assert wider.high - wider.low > 3 * (exact.high - exact.low)
 
 
 def test_count_wins_returns_one_matrix_per_connected_component():
@@ -103,4 +103,4 @@ def test_count_wins_returns_one_matrix_per_connected_component():
     tally = count_answers(study, simulate(study, lambda each: float(each.pair != 2), seed=0))
     [(names, wins)] = count_wins(tally)
     assert names == ['A', 'B', 'E']  # C and D are compared only with each other
-    assert wins.tolist() == [[0, 30, 0], [0, 0, 0], [0, 30, 0]]
+    assert wins.sum(0).tolist() == [[0, 30, 0], [0, 0, 0], [0, 30, 0]]

@@ -10,8 +10,8 @@ from dlvr_plugin.tools.sweep.results import read_results
 from dlvr_plugin.tools.sweep.tables import collect_table, format_sweep
 from tests.tools.sweep.made_sweeps import PROTOCOL, add_measured, make_evaluation, make_sweep
 
-# The cases differ by the same amount on every clip, so only the seeds affect the intervals of the differences. With
-# three clips, one resample in 27 (over 2.5%) repeats a given clip three times, so intervals span the extreme clips.
+# The cases differ by the same amount on every clip, so only the seeds affect the intervals of the differences.
+# Student's critical values are 12.706 for two seeds and 4.303 for three clips.
 TEXT = """\
 Case        runs    PSNR↑    LPIPS↓
 ----------  ------  -------  -------
@@ -22,20 +22,19 @@ late        0 of 2  -        -
 
 95% interval  PSNR↑           LPIPS↓
 ------------  --------------  --------------
-Pretrained    25.00 to 30.00  0.300 to 0.300
-Ours          24.50 to 29.50  0.190 to 0.210
-w/o | 50%     24.50 to 29.50  0.100 to 0.100
+Pretrained    20.43 to 33.57  0.300 to 0.300
+Ours          19.93 to 33.07  0.073 to 0.327
+w/o | 50%     19.93 to 33.07  0.100 to 0.100
 late          -               -
 
 Difference from Ours  PSNR↑                   LPIPS↓
 --------------------  ----------------------  -------------------------
-Pretrained            +0.50 (+0.50 to +0.50)  +0.100 (+0.090 to +0.110)
+Pretrained            +0.50 (+0.50 to +0.50)  +0.100 (-0.027 to +0.227)
 w/o | 50%             0.00 (0.00 to 0.00)     -0.110 (-0.110 to -0.110)
 late                  -                       -
 
-Means over seeds and 3 clips, with 95% bootstrap confidence intervals. Differences are paired by seed and clip.
+Means over seeds and 3 clips, with Student's 95% intervals. Differences are paired by seed and clip.
 Single run: Pretrained, w/o | 50%. These intervals reflect variation across clips, not seeds.
-With fewer than 5 seeds or clips, the intervals have less than 95% coverage. An interval requires at least 3 scores.
 Unfinished and not ranked: w/o | 50% (1 of 2), late (0 of 2).
 Protocol: skip_frames 0, average clip.
 *: best, _: second best.
@@ -110,7 +109,9 @@ def test_csv_has_one_row_per_case_clip_and_metric(sweep):
     assert len(rows) == 4 * (1 + 3) * 2
     found = {(row['case'], row['clip'], row['metric']): row for row in rows}
     ours = found['Ours', '', 'lpips']
-    assert (float(ours['mean']), float(ours['low']), float(ours['high'])) == pytest.approx((0.2, 0.19, 0.21))
+    assert (float(ours['mean']), float(ours['low']), float(ours['high'])) == pytest.approx(
+        (0.2, 0.073, 0.327), abs=1e-3
+    )
     assert ours['difference'] == ''
     assert (ours['runs'], ours['runs_wanted'], ours['reference']) == ('2', '2', 'Ours')
     assert float(found['Pretrained', 'clip2', 'psnr']['difference']) == 0.5
@@ -144,14 +145,13 @@ def test_table_notes_warn_about_single_seed_or_clip(tmp_path):
             add_measured(sweep, case, seed, {'psnr': [25 + seed]})
     text = format_sweep(table_of(sweep), 'text')
     assert 'Single clip' in text
-    assert '\nx             25.00 to 27.00\n' in text
+    assert '\nx             23.52 to 28.48\n' in text
 
     sweep = make_sweep(tmp_path / 'b', ['x'], seeds=[0])
-    add_measured(sweep, 'x', 0, {'psnr': [25, 26]})
+    add_measured(sweep, 'x', 0, {'psnr': [25]})
     text = format_sweep(table_of(sweep), 'text')
     assert '\nx             -\n' in text
     assert 'Single run' not in text
-    assert 'at least 3' in text
     assert 'Difference' not in text.split('Means over')[0]
 
 

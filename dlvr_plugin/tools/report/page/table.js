@@ -87,9 +87,9 @@ function makeHeaders() {
   return make('tr', {}, makeHeader(data.metrics.length, 'Method', 'Sort by name'), ...metrics);
 }
 
-/** Format the confidence interval over frames, which is available only for the mean over all clips. */
+/** Format the confidence interval over clips, which is available only for the mean over all clips. */
 function intervalOf(method, metric) {
-  const interval = table.scope === ALL_CLIPS ? data.methods[method].intervals?.[metric.name]?.frames : null;
+  const interval = table.scope === ALL_CLIPS ? data.methods[method].intervals?.[metric.name] : null;
   return interval ? interval.map((bound) => formatValue(bound, metric)).join(' – ') : '';
 }
 
@@ -98,7 +98,7 @@ function makeCell(method, metric, rank) {
   const interval = intervalOf(method, metric);
   const cell = make('td', {className: rank}, make('span', {className: 'number'}, formatValue(value, metric)));
   if (interval) {
-    cell.title = `95% confidence interval over frames: ${withUnit(interval, metric)}`;
+    cell.title = `95% confidence interval over clips: ${withUnit(interval, metric)}`;
     if (table.intervals) cell.append(make('small', {}, interval));
   }
   if (rank) cell.append(make('span', {className: 'hidden'}, ` (${rank})`));
