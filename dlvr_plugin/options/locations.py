@@ -100,7 +100,7 @@ def name_apart(dataset: Any, section: str, datasets: Mapping[str, Any]) -> None:
     name, given = distinct_names(datasets).get(section), str(datasets[section].get('name'))
     if name not in (None, given) and isinstance(getattr(dataset, 'opt', None), dict):
         dataset.opt = {**dataset.opt, 'name': name}
-        get_logger().warning(
+        get_logger().info(
             f'datasets.{section}.name: another set is also named {given}, so this one is reported and saved as {name}.'
         )
 

@@ -82,7 +82,7 @@ def _keep_filters_on_cpu(original: Function, self: BaseModel, opt: dict[str, Any
 def _keep_pool_on_cpu(original: Function, self: BaseModel) -> None:
     if not hasattr(self, 'queue_lr') and (missing := -self.queue_size % len(self.lq)):
         self.queue_size += missing
-        get_logger().warning(f'Raised queue_size to {self.queue_size}, a multiple of the batch size {len(self.lq)}.')
+        get_logger().info(f'Raised queue_size to {self.queue_size}, a multiple of the batch size {len(self.lq)}.')
     if self.device.type == 'cpu' and not hasattr(self, 'queue_lr'):
         self.queue_lr, self.queue_gt = (torch.zeros(self.queue_size, *each.shape[1:]) for each in (self.lq, self.gt))
         self.queue_ptr = 0
