@@ -7,14 +7,15 @@ Anchors (``&name``), aliases (``*name``) and merge keys (``<<``) are supported.
 import itertools
 import re
 import unicodedata
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 import yaml
 
-from dlvr_plugin.core.errors import UserError
+from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem.regular_files import decode_text, read_regular
 from dlvr_plugin.core.mistakes import Check
 from dlvr_plugin.core.names import BACKSLASH_HINT, nearest_beside, shorten
@@ -23,10 +24,11 @@ from dlvr_plugin.stored.options import upgrade_option_file
 
 KeyPath = tuple[str | int, ...]
 _MOST_SHOWN = 20
-_MOST_BYTES = 2**18  # the largest bundled option file has about 3,000 bytes
-_MOST_VALUES = 20_000  # keys and values after aliases are expanded; protects against files crafted to exhaust memory
-_DEEPEST = 50
-_TOO_DEEP = f'sections, lists or aliases are nested more than {_DEEPEST} levels deep.'
+MOST_BYTES = 2**18  # the largest option file of BasicSR or the plugin has about 4,000 bytes
+# After aliases are expanded, because a few lines of them can stand for billions of values.
+_MOST_VALUES, _MOST_CHARACTERS, _DEEPEST = 20_000, 2**20, 50
+# BasicSR uses libyaml if PyYAML has it. That parser is much faster, but rejects a few files that the other accepts.
+_PARSERS = (getattr(yaml, 'CSafeLoader', yaml.SafeLoader), yaml.SafeLoader)
 # Unicode spaces that are often pasted from web pages and word processors. YAML does not treat them as whitespace.
 _ODD_SPACE = r'[\u00a0\u1680\u2000-\u200b\u202f\u205f\u3000\ufeff]'
 # In other positions, such a space may be intentional.
@@ -36,7 +38,7 @@ _KEY_TAGS = {_CORE + name for name in ('str', 'int', 'merge')}
 _TAGS = _KEY_TAGS | {_CORE + name for name in ('null', 'bool', 'float', 'seq', 'map', 'timestamp')}
 
 
-class OptionsError(UserError, ValueError):
+class OptionsError(InvalidValueError):
     """Raised when an option file is invalid. The message lists one validation error per line.
 
     The ``problems`` attribute contains the individual errors and their keys. It is empty if parsing the file failed.
@@ -45,6 +47,10 @@ class OptionsError(UserError, ValueError):
     def __init__(self, message: str, problems: Sequence['Problem'] = ()) -> None:
         super().__init__(message)
         self.problems = tuple(problems)
+
+
+class DuplicateKeyError(OptionsError):
+    """Raised for a key that a section has twice. BasicSR's parser would silently keep the last value."""
 
 
 @dataclass(frozen=True)
@@ -151,7 +157,7 @@ def read_file(path: str | Path) -> Document:
         raise OptionsError(
             f'{path} does not exist.{nearest_beside(path)} Paths are relative to the current folder, {Path.cwd()}.'
         )
-    content = read_regular(path, most_bytes=_MOST_BYTES, error=OptionsError)
+    content = read_regular(path, most_bytes=MOST_BYTES, error=OptionsError)
     document = read_text(decode_options(content, path), str(path))
     if document.value is None:
         raise OptionsError(f'{path} is empty. Expected sections like datasets, network_g and path.')
@@ -173,10 +179,9 @@ def read_text(text: str, name: str, *, with_lines: bool = True) -> Document:
     Raises:
         OptionsError: The text is not valid YAML, or does not consist of plain values. The message includes the line.
     """
+    check_limits(text, name, with_lines=with_lines)
     try:
         return _Loader(text, name, with_lines).read_document()
-    except RecursionError:
-        raise OptionsError(f'{name}: {_TOO_DEEP}') from None
     except yaml.MarkedYAMLError as error:
         mark: Any = error.problem_mark or error.context_mark
         problem = '. '.join(' '.join(part.split()) for part in (error.context, error.problem) if part)
@@ -187,6 +192,52 @@ def read_text(text: str, name: str, *, with_lines: bool = True) -> Document:
         raise OptionsError(f'{where}, column {mark.column + 1}: invalid YAML: {problem}.{cause}') from error
     except yaml.YAMLError as error:
         raise OptionsError(f'{name}: invalid YAML: {" ".join(str(error).split())}.') from error
+
+
+def check_limits(text: str, name: str, *, with_lines: bool = True) -> None:
+    """Raise OptionsError if a text is too large or too deeply nested. Any tag and any invalid YAML passes.
+
+    This builds no values, and reads only as far as the first excess.
+    """
+    for parser in _PARSERS:
+        with suppress(yaml.YAMLError, UnicodeEncodeError):  # libyaml cannot encode an undecodable argument
+            if found := _find_excess(yaml.parse(text, parser)):
+                raise OptionsError(f'{name}:{found[0]}: {found[1]}' if with_lines else f'{name}: {found[1]}')
+            return
+
+
+def _find_excess(events: Iterable[Any]) -> tuple[int, str] | None:
+    """Return the line at which YAML events exceed a limit, and the message. An alias counts like its anchor."""
+    values = characters = 0
+    sizes: dict[str | None, tuple[int, int, int]] = {}  # the values, characters and levels of each anchor
+    opened: list[list[Any]] = []  # for each enclosing node: its anchor, the counts before it, and its deepest level
+    for event in events:
+        level = len(opened)
+        if isinstance(event, yaml.AliasEvent):
+            more_values, more_characters, levels = sizes.get(event.anchor, (0, 0, 0))
+            values, characters, level = values + more_values, characters + more_characters, level + levels
+        elif isinstance(event, yaml.NodeEvent):
+            sizes[event.anchor] = (0, 0, _DEEPEST + 1)  # an alias inside its own anchor never ends
+            opened.append([event.anchor, values, characters, level := level + 1])
+            values, characters = values + 1, characters + len(getattr(event, 'value', ''))
+        if isinstance(event, (yaml.ScalarEvent, yaml.CollectionEndEvent)):
+            anchor, values_before, characters_before, level = opened.pop()
+            sizes[anchor] = (values - values_before, characters - characters_before, level - len(opened))
+        if opened:
+            opened[-1][3] = max(opened[-1][3], level)
+        if level > _DEEPEST:
+            return event.start_mark.line + 1, f'sections, lists or aliases are nested more than {_DEEPEST} levels deep.'
+        if values > _MOST_VALUES or characters > _MOST_CHARACTERS:
+            limit = f'{_MOST_VALUES} keys and values' if values > _MOST_VALUES else f'{_MOST_CHARACTERS} characters'
+            return event.start_mark.line + 1, f'the file has more than {limit}, including its aliases.'
+    return None
+
+
+def reject_duplicates(text: str, name: str) -> None:
+    """Raise DuplicateKeyError if a text within the limits repeats a key. Any tag and any invalid YAML passes."""
+    with suppress(yaml.YAMLError):
+        loader = _Loader(text, name, with_lines=True)
+        loader.reject_duplicates(loader.get_single_node())
 
 
 def _find_odd_space(text: str, mark: yaml.Mark) -> str:
@@ -206,16 +257,26 @@ def _explain_space(found: str) -> str:
     return f'U+{ord(found):04X} ({name}), which YAML does not treat as whitespace. Replace it with a regular space.'
 
 
+def _nodes_in(node: yaml.Node | None) -> Iterator[yaml.Node]:
+    if node is not None:
+        yield node
+    if isinstance(node, yaml.CollectionNode):
+        for child in itertools.chain(*node.value) if isinstance(node, yaml.MappingNode) else node.value:
+            yield from _nodes_in(child)
+
+
 class _Loader(yaml.SafeLoader):
     """Builds plain values from the nodes that PyYAML has parsed, and records the location of each key."""
 
     def __init__(self, text: str, source: str, with_lines: bool) -> None:
         super().__init__(text)
-        self.document, self.with_lines, self.counter = Document(source, None), with_lines, itertools.count(1)
+        self.document, self.with_lines = Document(source, None), with_lines
 
     def read_document(self) -> Document:
         if (root := self.get_single_node()) is not None:
-            self._check(root, 1)  # first, because resolving merge keys can take exponential time
+            self.reject_duplicates(root)
+            for node in _nodes_in(root):
+                self._check(node)
             self.document.value = self._build(root, ())
         return self.document
 
@@ -225,32 +286,30 @@ class _Loader(yaml.SafeLoader):
     def _error(self, node: yaml.Node, message: str) -> OptionsError:
         return OptionsError(f'{self._place(node)}: {message}')
 
-    def _check(self, node: yaml.Node, depth: int) -> None:
-        """Check the limits, the tags and the keys of a node and its descendants, with all aliases expanded."""
-        if depth > _DEEPEST:
-            raise self._error(node, _TOO_DEEP)
-        if next(self.counter) > _MOST_VALUES:
-            raise self._error(node, f'the file has more than {_MOST_VALUES} keys and values, including its aliases.')
+    def reject_duplicates(self, root: yaml.Node | None) -> None:
+        for section in (each for each in _nodes_in(root) if isinstance(each, yaml.MappingNode)):
+            seen: dict[object, yaml.Node] = {}
+            for name in (each for each, _ in section.value if isinstance(each, yaml.ScalarNode)):
+                key = self._build_scalar(name) if name.tag == f'{_CORE}int' else name.value  # 1 and 01 are one key
+                if (first := seen.setdefault(key, name)) is not name:
+                    raise DuplicateKeyError(
+                        f'{self._place(name)}: duplicate key {name.value}, first defined at {self._place(first)}. '
+                        'Remove one of them.'
+                    )
+
+    def _check(self, node: yaml.Node) -> None:
+        """Check the tag of a node, and the keys of a section."""
         if node.tag not in _TAGS:
             raise self._error(
                 node,
                 f'the tag {node.tag.replace(_CORE, "!!")} is not allowed. Options may contain only strings, numbers, '
                 'booleans, lists and sections. Nothing was executed.',
             )
-        children = [] if isinstance(node, yaml.ScalarNode) else node.value
-        if isinstance(node, yaml.MappingNode):
-            children, seen = itertools.chain(*node.value), dict[object, yaml.Node]()
-            for name, _ in node.value:
-                if not isinstance(name, yaml.ScalarNode):
-                    raise self._error(name, 'a key must be text, not a list or a section. Put it in quotes.')
-                if name.tag not in _KEY_TAGS:
-                    raise self._error(name, f'the key {_shorten(name.value)} must be text. Put it in quotes.')
-                key = self._build_scalar(name) if name.tag == f'{_CORE}int' else name.value  # 1 and 01 are one key
-                if (first := seen.setdefault(key, name)) is not name:
-                    message = f'duplicate key {name.value}, first defined at {self._place(first)}. Remove one of them.'
-                    raise self._error(name, message)
-        for child in children:
-            self._check(child, depth + 1)
+        for name, _ in node.value if isinstance(node, yaml.MappingNode) else ():
+            if not isinstance(name, yaml.ScalarNode):
+                raise self._error(name, 'a key must be text, not a list or a section. Put it in quotes.')
+            if name.tag not in _KEY_TAGS:
+                raise self._error(name, f'the key {_shorten(name.value)} must be text. Put it in quotes.')
 
     def _build(self, node: yaml.Node, key: KeyPath) -> Any:
         if isinstance(node, yaml.ScalarNode):
@@ -274,12 +333,27 @@ class _Loader(yaml.SafeLoader):
             raise self._error(node, f'{_shorten(node.value)} is not a valid {tag} value.') from error
 
 
+def split_key(path: str, values: Any) -> tuple[str, ...]:
+    """Split the key of an override at its colons or dots. Beside a colon, only the dot after a section separates.
+
+    >>> split_key('train.optim_g.lr', {}), split_key('train:optim_g.lr', {'train': {'optim_g': {}}})
+    (('train', 'optim_g', 'lr'), ('train', 'optim_g', 'lr'))
+    >>> split_key('axes:train.total_iter', {'axes': {}})
+    ('axes', 'train.total_iter')
+    """
+    key: tuple[str, ...] = ()
+    for part in map(str.strip, path.split(':')):
+        is_dotted = ':' not in path or isinstance(value_at(values, (*key, part.partition('.')[0])), dict)
+        key += tuple(part.split('.')) if is_dotted and value_at(values, (*key, part)) is None else (part,)
+    return key
+
+
 def force(document: Document, entries: list[str]) -> None:
     """Apply ``--force_yml`` overrides of the form ``section:key=value`` to a document. Values are parsed as YAML."""
     for entry in entries:
         name = f'--force_yml {entry}'
         path, equals, text = entry.partition('=')
-        key: KeyPath = tuple(part.strip() for part in path.split(':'))
+        key = split_key(path, document.value)
         if not equals or not all(key):
             raise OptionsError(f'{name}: expected SECTION:KEY=VALUE, such as train:total_iter=1000.')
         document.set(key, read_text(text, name, with_lines=False).value, name)

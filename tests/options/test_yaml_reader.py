@@ -90,7 +90,7 @@ def test_unsafe_tags_are_rejected(tmp_path, value):
         ('&a [*a]', r'x\.yml:1: .*nested.* 50'),
         ('a: &a {<<: *a}', r'x\.yml:1: .*nested.* 50'),
         ('a: 1\nb: ' + '[' * 50 + ']' * 50, r'x\.yml:2: .*nested.* 50'),
-        ('? ' * 120_000, r'x\.yml: .*nested.* 50'),
+        ('? ' * 120_000, r'x\.yml:1: .*nested.* 50'),
         ('a: 1\nb: ' + '9' * 20_000, r"x\.yml:2: '999.*!!int"),
         ('a: 1\nb: !!int ' + 'x' * 90, r"x\.yml:2: 'xxx.*!!int"),
     ],
