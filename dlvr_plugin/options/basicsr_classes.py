@@ -56,7 +56,7 @@ _NORMALIZE = {
 }
 _COLOR = {'color': Option(Literal['y', 'rgb', 'RGB', 'n'] | None, 'color space; y uses only the luma channel')}
 # Used in option files for BasicSR versions before 1.4. Training sets are always shuffled.
-_NO_LONGER_READ = {'use_shuffle': 'BasicSR'}
+_NO_LONGER_READ = {'use_shuffle': ''}
 _PARTITION = Option(Literal['official', 'REDS4'], 'validation split: clips 240 to 269, or the four REDS4 clips')
 EDVRModel = from_basicsr('models.edvr_model', 'EDVRModel')
 ESRGANModel = from_basicsr('models.esrgan_model', 'ESRGANModel')
@@ -236,10 +236,10 @@ def models() -> dict[type[Any], ModelOptions]:
         'perceptual_opt': section(loss, 'perceptual loss', or_nothing=True),
     }
     edvr = {
-        'tsa_iter': Option(COUNT | None, 'number of initial iterations that train only the TSA module'),
+        'tsa_iter': Option(_COUNT_OR_0 | None, 'number of initial iterations that train only the TSA module'),
         'dcn_lr_mul': Option(_FACTOR, 'learning rate multiplier for the deformable convolutions', default=1),
     }
-    flow = Option(COUNT | None, 'number of initial iterations during which the flow network is frozen')
+    flow = Option(_COUNT_OR_0 | None, 'number of initial iterations during which the flow network is frozen')
     recurrent = {
         'fix_flow': flow,
         'flow_lr_mul': Option(_FACTOR, 'learning rate multiplier for the flow network', default=1),

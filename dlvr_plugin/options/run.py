@@ -93,7 +93,8 @@ def _top_level(name: str, model: ModelOptions, is_train: bool) -> Section:
         {} if model.is_known else {r'network_\w+': network},
         is_open=not model.is_known,
         elsewhere=dict.fromkeys(others, f'{name} does not use this option. Remove it or change model_type.'),
-        unread=_unread(name, model, ['network_d', *_NO_LONGER_READ], options),
+        unread=_unread(name, model, ['network_d'], options)
+        | dict.fromkeys(_NO_LONGER_READ if model.is_known else (), ''),
     )
 
 
@@ -125,7 +126,8 @@ _FREEZE_G = Option(
     on_resume=OnResume('refused', 'the saved optimizer belongs to other layers'),
 )
 _FREEZE_NORM_G = Option(
-    bool | None, "whether the generator's normalization layers keep their running statistics; ~ warns if they change"
+    bool | None,
+    "whether the generator's normalization layers keep their running statistics; ~ is true if it is pretrained",
 )
 _DIST_PARAMS = Section(
     {

@@ -23,6 +23,7 @@ from dlvr_plugin.core.declarations import (
     annotations_of,
     markers_of,
 )
+from dlvr_plugin.core.mistakes import Check
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.typed_values import (
     MismatchError,
@@ -107,7 +108,9 @@ class Section:
     elsewhere: Mapping[str, str] = field(default_factory=dict)  # hints for keys that belong somewhere else
     note: str = ''  # appended to the error for an unknown key
     name: str = ''  # unique name in the JSON Schema; empty if the section is used only once
-    unread: Mapping[str, str] = field(default_factory=dict)  # ignored BasicSR keys, and the class that ignores each
+    # Ignored BasicSR keys, and the class that ignores each. A key that no class reads has '' and gets no warning.
+    unread: Mapping[str, str] = field(default_factory=dict)
+    is_constructor: bool = False  # an unknown key is an unknown argument, so no run can continue with it
 
     def with_options(self, options: Mapping[str, Option], **changes: Any) -> 'Section':
         """Return a copy of this section with additional options."""
@@ -137,11 +140,12 @@ class Section:
                 checked[name] = option.check(each, (*key, name), problems)
             elif name in self.unread:
                 message = f'has no effect, because {self.unread[name]} does not use it. You can remove it.'
-                problems.append(Problem((*key, name), message, is_harmless=True))
+                problems += [Problem((*key, name), message, is_harmless=True)] * bool(self.unread[name])
             else:
                 checked[name] = each
                 if not self.is_open:
-                    problems.append(Problem((*key, name), self.describe_unknown(name, value)))
+                    check: Check | None = None if self.is_constructor else 'unknown_options'
+                    problems.append(Problem((*key, name), self.describe_unknown(name, value), check=check))
         for name, option in self.options.items():
             if option.is_required and name not in value:
                 doc = f' ({option.doc})' if option.doc else ''
@@ -323,7 +327,8 @@ def section_of(
                 known, doc=doc, is_required=is_required, default=default, on_resume=on_resume
             )
     package = (inspect.getmodule(function) or inspect).__name__.partition('.')[0]
-    return Section(options, is_open=takes_any and package not in _KNOWN_PACKAGES)
+    is_constructor = inspect.isclass(function) and not (takes_any or fields)
+    return Section(options, is_open=takes_any and package not in _KNOWN_PACKAGES, is_constructor=is_constructor)
 
 
 def declared_by(owner: Any, attribute: str) -> type[Any] | None:

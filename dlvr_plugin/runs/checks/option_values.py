@@ -6,12 +6,16 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import Any
 
+from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.mistakes import is_allowed, with_opt_out
+from dlvr_plugin.core.registries import ARCH_REGISTRY
 from dlvr_plugin.core.system import unused_gpu_problem
 from dlvr_plugin.core.typed_values import show_number
 from dlvr_plugin.options.locations import distinct_names
+from dlvr_plugin.options.registered import is_of_basicsr
 from dlvr_plugin.options.run import run_options
-from dlvr_plugin.options.yaml_reader import Document, KeyPath, OptionsError, Problem, dotted, format_report
+from dlvr_plugin.options.run_options import DivergenceOptions
+from dlvr_plugin.options.yaml_reader import Document, KeyPath, OptionsError, Problem, dotted, format_report, value_at
 from dlvr_plugin.runs.checks.loss_options import find_drowned_losses, find_loop_arguments, find_wrong_weights
 
 _MAX_WORKERS_PER_CORE = 4
@@ -29,8 +33,9 @@ def find_problems(
         (for example, ``!!float 5e3`` to an integer), and ``~`` in paths is expanded to the home directory.
     """
     checked, problems = check_types(opt, is_train=is_train)
-    if not problems:
-        problems = [Problem(key, message) for key, message in _find_wrong_numbers(checked, num_gpu)]
+    if all(each.check for each in problems):  # the types are valid, and a run may continue with unknown keys
+        problems += [Problem(key, message) for key, message in _find_wrong_numbers(checked, num_gpu)]
+        problems += [Problem(key, message, check='ignored_options') for key, message in _find_ignored(checked)]
         problems += [*find_loop_arguments(checked), *find_wrong_weights(checked)]
     return checked, [_with_opt_out(each) for each in problems if not (each.check and is_allowed(opt, each.check))]
 
@@ -46,21 +51,66 @@ def _find_wrong_numbers(opt: Mapping[str, Any], num_gpu: int | None) -> Iterator
         yield ('num_gpu',), f'is {wanted}, but this machine has {advice}. {unused_gpu_problem()}'.strip()
     limit = max(_MAX_WORKERS_PER_CORE * (os.cpu_count() or 1), _WORKERS_ALWAYS_ALLOWED)
     for phase, dataset in (opt.get('datasets') or {}).items():
-        if (number := dataset.get('num_worker_per_gpu') or 0) > limit:
+        if isinstance(number := value_at(dataset, ('num_worker_per_gpu',)), int) and number > limit:
             yield (
                 ('datasets', phase, 'num_worker_per_gpu'),
                 f'must be at most {limit} on this machine, got {number}. Try one or two workers per CPU core.',
             )
-    for name in opt:
-        if name.startswith('network_'):
-            for key, value in opt[name].items():
-                limit = _MAX_BLOCKS if 'block' in key else _MAX_CHANNELS
-                if isinstance(value, int) and value > limit:  # building such a network would exhaust the memory
-                    yield (name, key), f'must be at most {limit}, got {show_number(value)}.'
+    for name, network in opt.items():
+        if str(name).startswith('network_') and isinstance(network, dict):
+            yield from _check_sizes(name, network)
     if 'train' in opt:
         yield from _check_schedules(opt['train'])
     if val := opt.get('val'):
         yield from _check_best(val, opt['datasets'])
+
+
+def _check_sizes(name: str, network: Mapping[str, Any]) -> Iterator[tuple[KeyPath, str]]:
+    """Yield the sizes that would exhaust the memory, and those that BasicSR's networks pass to PyTorch unchecked."""
+    arch = ARCH_REGISTRY.get(network['type']) if str(network.get('type')) in ARCH_REGISTRY else None
+    for key, value in ((str(key), value) for key, value in network.items() if isinstance(value, int)):
+        least, most = int(key == 'num_frame'), _MAX_BLOCKS if 'block' in key else _MAX_CHANNELS
+        if value > most:
+            yield (name, key), f'must be at most {most}, got {show_number(value)}.'
+        elif value < least and key.startswith('num_') and arch and is_of_basicsr(arch) and is_known_code(arch):
+            yield (name, key), f'must be at least {least} for {arch.__name__}, got {show_number(value)}.'
+
+
+def _find_ignored(opt: Mapping[str, Any]) -> Iterator[tuple[KeyPath, str]]:
+    """Yield the options that request something that another option switches off.
+
+    An option that only configures an unused feature, such as ``strict_load_g`` without a checkpoint, is harmless.
+    """
+    if 'train' not in opt['datasets']:
+        return
+
+    def get(key: str) -> Any:
+        return value_at(opt, tuple(key.split('.')))
+
+    has_retries = get('train.divergence.max_rollbacks') not in (None, DivergenceOptions.max_rollbacks)
+    has_val_set = any(str(each).startswith('val') for each in opt['datasets'])
+    cases = {
+        'logger.wandb.project': (
+            not get('logger.use_tb_logger') and 'debug' not in opt['name'],
+            'Weights & Biases receives its values from TensorBoard. Set logger.use_tb_logger: true',
+        ),
+        'train.divergence.max_rollbacks': (
+            has_retries and get('train.divergence.policy') != 'rollback',
+            'a divergence stops the run. Set train.divergence.policy: rollback',
+        ),
+        'train.compile': (
+            get('train.compile') == ['net_t'] and 'network_t' not in opt,
+            'it lists only net_t, and the model has no network_t. List net_g',
+        ),
+        'train.lr_flow': (
+            (opt.get('host_model') or opt['model_type']) == 'VideoRecurrentGANModel' and not get('train.fix_flow'),
+            'the flow network has its own learning rate only with train.fix_flow. Set that option',
+        ),
+        'val.keep_best': (not has_val_set, 'the run has no validation set. Add datasets.val'),
+    }
+    for key, (is_off, reason) in cases.items():
+        if is_off and get(key) is not None:
+            yield tuple(key.split('.')), f'has no effect, because {reason}, or remove {key}.'
 
 
 def _check_schedules(train: Mapping[str, Any]) -> Iterator[tuple[KeyPath, str]]:
@@ -91,7 +141,8 @@ def _check_best(val: Mapping[str, Any], datasets: Mapping[str, Any]) -> Iterator
         return
     set_name, _, name = wanted.rpartition('/')
     metrics = val.get('metrics') or {}
-    sets = [each for phase, each in distinct_names(datasets).items() if phase.startswith('val')]
+    named = distinct_names({key: each for key, each in datasets.items() if isinstance(each, dict)})
+    sets = [each for phase, each in named.items() if str(phase).startswith('val')]
     if name not in metrics or (set_name and set_name not in sets):
         yield (
             ('val', 'keep_best'),
@@ -108,10 +159,29 @@ def is_training(opt: dict[str, Any]) -> bool:
 
 def check_types(opt: dict[str, Any], *, is_train: bool) -> tuple[dict[str, Any], list[Problem]]:
     """Check for unknown keys, missing keys and type errors, and return the normalized options and the errors found."""
-    found: list[Problem] = []
+    if found := find_training_set(opt, is_train=is_train):  # a test that is allowed to continue ignores these
+        opt = {key: value for key, value in opt.items() if key not in ('train', 'deterministic')}
+        opt['datasets'] = {key: value for key, value in opt['datasets'].items() if key != 'train'}
     checked = run_options(is_train).check(opt, (), found)
     _expand_home(checked)
     return checked, [each for each in found if not each.is_harmless]
+
+
+def find_training_set(opt: Mapping[str, Any], *, is_train: bool) -> list[Problem]:
+    """Return a problem if a test is given a training file."""
+    message = (
+        'this is a training file, so the test would score path.pretrain_network_g instead of the result of the '
+        'training. Pass the matching test file to -opt.'
+    )
+    is_swapped = not is_train and value_at(opt, ('datasets', 'train')) is not None
+    return [Problem(('datasets', 'train'), message, check='training_file')] * is_swapped
+
+
+def find_unread_options(document: Document, *, is_train: bool) -> list[str]:
+    """Return a warning for each option of BasicSR that the chosen class does not read."""
+    found: list[Problem] = []
+    run_options(is_train).check(document.value, (), found)
+    return _report(document, [each for each in found if each.is_harmless])
 
 
 def find_warnings(document: Document, *, is_train: bool) -> list[str]:

@@ -1,4 +1,4 @@
-"""Reports wrong arguments and losses under BasicSR's scripts, which do not validate option files."""
+"""Reports wrong arguments and losses under BasicSR's scripts, in the runs that the option check does not stop."""
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -14,6 +14,7 @@ from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.options.sections import section_of
 from dlvr_plugin.options.yaml_reader import dotted, sections_in, typed_sections
 from dlvr_plugin.runs.checks.loss_options import find_loop_arguments
+from dlvr_plugin.runs.checks.option_values import find_training_set
 from dlvr_plugin.weights.held_losses import modules_of
 
 
@@ -24,18 +25,12 @@ def check_training_file(opt: Mapping[str, Any]) -> None:
 
 
 def warn_of_wrong_arguments(opt: Mapping[str, Any]) -> None:
-    """Log a warning for a training file in a test, and for each override that has dots instead of colons."""
-    if not opt['is_train'] and 'train' in (opt.get('datasets') or ()):
-        get_logger().warning(
-            f'{opt["name"]} is a training file, so this also tests its training set, and loads path.pretrain_network_g '
-            'instead of its result. Pass the matching test file to -opt.'
-        )
-    for key in map(str, opt):
-        if '.' in key and key.partition('.')[0] in opt:
-            get_logger().warning(f'{key} has no effect. With --force_yml, write {key.replace(".", ":")}=VALUE.')
+    """Log a warning for a training file in a test that the option check does not cover."""
+    for problem in find_training_set(opt, is_train=opt['is_train']):
+        get_logger().warning(f'{dotted(problem.key)}: {problem.message}')
 
 
-# Reports unknown and misplaced loss options under BasicSR's scripts, which do not validate option files.
+# Reports unknown and misplaced loss options if the script or the model is custom code.
 # Forks may build losses in their own way, so an option is only blamed after it has failed or has had no effect.
 
 
