@@ -5,8 +5,10 @@ import logging
 import logging.handlers
 import os
 import sys
+import threading
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +20,7 @@ from basicsr.utils.options import dict2str
 
 from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.program import RUN_RESOURCES
+from dlvr_plugin.core.system import explain_full_tensorboard
 from dlvr_plugin.core.version import __version__
 
 _RUN_LOG = 'dlvr_run_log'  # the name of the handler
@@ -83,8 +86,13 @@ def set_up_log(file: Path) -> logging.Logger:
     return logger
 
 
-def open_script_log(get_logger: Callable[..., logging.Logger], /, *args: Any, **kwargs: Any) -> logging.Logger:
-    """Call a script's ``get_root_logger``, which opens ``log_file`` only in the first run of a process."""
+def open_script_log(
+    get_logger: Callable[..., logging.Logger], /, *args: Any, hides_listings: bool = False, **kwargs: Any
+) -> logging.Logger:
+    """Call a script's ``get_root_logger``, which opens ``log_file`` only in the first run of a process.
+
+    With ``hides_listings``, the options and the network structures go only to that file, as in the ``dlvr`` commands.
+    """
     logger, file = get_logger(*args, **kwargs), kwargs.get('log_file')
     if file is not None and get_dist_info()[0] == 0:
         for handler in [each for each in logger.handlers if isinstance(each, _BufferHandler) or each.name == _RUN_LOG]:
@@ -95,6 +103,11 @@ def open_script_log(get_logger: Callable[..., logging.Logger], /, *args: Any, **
             stream.reconfigure(encoding='utf-8', errors='backslashreplace')  # BasicSR opens it in the locale's
         logger.setLevel(kwargs.get('log_level', logging.INFO))
         _close_after_run(handler)
+        if hides_listings:
+            for console in (each for each in logger.handlers if type(each) is logging.StreamHandler):
+                console.addFilter(_is_no_listing)
+                RUN_RESOURCES.callback(console.removeFilter, _is_no_listing)
+            logger.info(f'The full options and network structures are logged to {file}.')
     return logger
 
 
@@ -107,12 +120,31 @@ def _open_file(file: str | Path) -> logging.Handler:
 def _close_after_run(handler: logging.Handler) -> None:
     """Close a log file when its run ends. After a failure, it stays open for the error until the next run starts."""
     handler.name = _RUN_LOG
+    vars(handler)['handleError'] = partial(_warn_of_failed_write, handler)
+    if threading.excepthook is threading.__excepthook__:
+        threading.excepthook = _report_thread
     RUN_RESOURCES.push(lambda kind, error, trace: None if isinstance(error, Exception) else _close(handler))
 
 
 def _close(handler: logging.Handler) -> None:
     logging.getLogger('basicsr').removeHandler(handler)
-    handler.close()
+    with suppress(OSError):  # a full disk has been reported at the first write
+        handler.close()
+
+
+def _warn_of_failed_write(handler: logging.Handler, record: logging.LogRecord) -> None:
+    """Warn once if the log file cannot be written. The run continues, because the disk may be freed in time."""
+    if not isinstance(error := sys.exc_info()[1], OSError):
+        logging.Handler.handleError(handler, record)
+    elif record.levelno < logging.ERROR and not vars(handler).get('has_failed'):
+        vars(handler)['has_failed'] = True
+        file = getattr(handler, 'baseFilename', '')
+        logging.getLogger('basicsr').warning(f'Cannot write {file}: {error.strerror}. Checkpoints may fail too.')
+
+
+def _report_thread(failure: threading.ExceptHookArgs) -> None:
+    if not explain_full_tensorboard(failure.exc_value):  # TensorBoard raises that error again in the main thread
+        threading.__excepthook__(failure)
 
 
 class _BufferHandler(logging.handlers.MemoryHandler):
@@ -137,5 +169,9 @@ def _without_file() -> logging.Logger:
 
 def _belongs_on_screen(record: logging.LogRecord) -> bool:
     """Return True if a log record should be printed to the console. DEBUG messages and network structures are not."""
-    is_listing = record.funcName == 'print_network' and '\n' in record.getMessage()
-    return record.levelno >= logging.INFO and not is_listing
+    return record.levelno >= logging.INFO and _is_no_listing(record)
+
+
+def _is_no_listing(record: logging.LogRecord) -> bool:
+    """Return False for a network's structure, and for the banner and the options that BasicSR's scripts log."""
+    return not (record.funcName in ('print_network', 'train_pipeline', 'test_pipeline') and '\n' in record.getMessage())

@@ -1,10 +1,12 @@
 """Selects and describes the compute devices, and explains the errors that the machine causes."""
 
+import errno
 import functools
 import logging
 import os
 import re
 import sys
+import traceback
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from typing import Any
@@ -17,6 +19,7 @@ from dlvr_plugin.core.names import shorten
 from dlvr_plugin.core.platforms import has_nvidia_driver
 from dlvr_plugin.core.torch_builds import BUILDS, Card, describe_fix, find_cards, fitting_build
 
+DISK_FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 PYTORCH_BUILDS = 'https://pytorch.org/get-started/locally'
 # The exception types are private and differ between PyTorch versions, and torch.compile wraps them as text.
 _UNSUPPORTED_GPU = re.compile(
@@ -67,9 +70,22 @@ def explain_unsupported_gpu(error: BaseException) -> str:
     return f'This build of PyTorch {torch.__version__} does not support the GPU ({match[0]}). {fix}'
 
 
+def explain_full_tensorboard(error: BaseException | None) -> str:
+    """Return the cause and the fix if TensorBoard has met a full disk, whose error names no file, and otherwise ''."""
+    if not (isinstance(error, OSError) and error.errno in DISK_FULL):
+        return ''
+    modules = (str(frame.f_globals.get('__name__')) for frame, _ in traceback.walk_tb(error.__traceback__))
+    return (
+        f'Cannot write the TensorBoard log in tb_logger: {error.strerror}. Free some disk space, and resume from the '
+        'last checkpoint with --auto_resume.'
+    ) * any(each.startswith('tensorboard.') for each in modules)
+
+
 def explain_machine_error(error: BaseException | None) -> str:
     """Return the cause and the fix if an error, or one of its causes, is a problem of the machine, and otherwise ''."""
     for cause in with_causes(error):
+        if problem := explain_full_tensorboard(cause):
+            return problem
         if isinstance(cause, RuntimeError):
             if problem := explain_unsupported_gpu(cause):
                 return f'{problem} To use the CPU, set the environment variable CUDA_VISIBLE_DEVICES to -1.'

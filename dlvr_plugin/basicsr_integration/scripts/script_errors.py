@@ -1,6 +1,5 @@
 """Reports the errors of BasicSR's scripts as the ``dlvr`` commands do: only a bug gets a traceback."""
 
-import errno
 import os
 import sys
 import sysconfig
@@ -14,10 +13,9 @@ from dlvr_plugin.core.command import explain_environment, report_error
 from dlvr_plugin.core.errors import UserError, message_of, with_causes
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.names import shorten
-from dlvr_plugin.core.system import LESS_MEMORY, is_out_of_memory
+from dlvr_plugin.core.system import DISK_FULL, LESS_MEMORY, is_out_of_memory
 from dlvr_plugin.options.yaml_reader import OptionsError
 
-_DISK_FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 _LIBRARY_FOLDERS = (*map(sysconfig.get_path, ('stdlib', 'purelib', 'platlib')), '<frozen')
 
 
@@ -28,7 +26,7 @@ def shorten_user_errors() -> None:
 
 
 def _report(kind: type[BaseException], error: BaseException, trace: TracebackType | None) -> None:
-    is_full = any(getattr(each, 'errno', None) in _DISK_FULL for each in with_causes(error))
+    is_full = any(getattr(each, 'errno', None) in DISK_FULL for each in with_causes(error))
     if not isinstance(error, Exception):
         sys.__excepthook__(kind, error, trace)
     elif isinstance(error, UserError) or is_full or explain_environment(error):

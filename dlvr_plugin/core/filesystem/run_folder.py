@@ -13,6 +13,7 @@ import torch.distributed as dist
 from basicsr.utils import get_time_str
 
 from dlvr_plugin.core.basicsr_api import get_logger
+from dlvr_plugin.core.filesystem.archived_inputs import find_inputs, reject_inputs
 from dlvr_plugin.core.filesystem.files import make_folder, make_partial_folder, remove_made
 from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside
 from dlvr_plugin.core.filesystem.removal import remove_own
@@ -37,6 +38,7 @@ class RunFolder:
     def __init__(self, opt: Mapping[str, Any], tb_folder: Path | None = None) -> None:
         self.path = Path(opt['path']['experiments_root' if opt['is_train'] else 'results_root'])
         self.goes_on = False
+        self._inputs = find_inputs(opt, self.path)
         self._folders: dict[Path, Sequence[str]] = {
             self.path: [Path(opt['path'][name]).name for name in _SUBFOLDERS if name in opt['path']]
         }
@@ -64,6 +66,7 @@ class RunFolder:
     def _take(self, resumes: bool) -> None:
         self.goes_on = resumes or (self.path.is_dir() and not _contains_results(self.path))
         if not self.goes_on:
+            reject_inputs(self._inputs)
             _replace_folders(self._folders)
             return
         for folder, names in self._folders.items():
