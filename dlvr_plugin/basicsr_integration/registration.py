@@ -3,6 +3,7 @@
 ``import dlvr_plugin`` imports this module, so everything that needs PyTorch or BasicSR is imported inside a function.
 """
 
+import filecmp
 import importlib
 import logging
 import sys
@@ -116,6 +117,8 @@ def _register_in_renamed_fork(package: str) -> None:
     from dlvr_plugin.core.errors import InvalidValueError
     from dlvr_plugin.losses.loss_lookup import use_registry
 
+    if not all(map(str.isidentifier, str(package).split('.'))):
+        raise InvalidValueError(f'package must be the name that the scripts of the fork import, got {package!r}.')
     try:
         models = [importlib.import_module(f'{package}.models.base_model').BaseModel]
         registry = importlib.import_module(f'{package}.utils.registry').LOSS_REGISTRY
@@ -187,12 +190,31 @@ class _RegisteringSpec(ModuleSpec):
 @cache
 def _warn_of_hidden_fork(folder: Path) -> None:
     """Warn if an installed BasicSR, which is one of the plugin's requirements, hides the fork that a user runs."""
-    used = [Path(each).resolve() for each in getattr(sys.modules.get('basicsr'), '__path__', ())]
-    script_folder = Path(getattr(sys.modules['__main__'], '__file__', None) or '.').resolve().parent
-    fork = script_folder if script_folder.name == 'basicsr' else folder.resolve() / 'basicsr'
-    if used and fork not in used and any(fork.glob('*.py')):
+    script_folder = _script().parent
+    if problem := _describe_hidden(script_folder if script_folder.name == 'basicsr' else folder.resolve() / 'basicsr'):
         # Avoid get_root_logger, because its first call determines whether the run gets a log file.
-        logging.getLogger('basicsr').warning(
-            f'dlvr_plugin: {fork} is not used, because BasicSR was imported from {used[0]}. To use your copy, make '
-            f'sure that {fork / "__init__.py"} exists, even if empty, and run pip install --no-deps -e {fork.parent}.'
-        )
+        logging.getLogger('basicsr').warning(f'dlvr_plugin: {problem}')
+
+
+def describe_hidden_script() -> str:
+    """Return the problem if the running script is inside a fork or beside it, but another BasicSR runs, or ''."""
+    script = _script()
+    forks = (script.parent / 'basicsr', *(each for each in script.parents[:2] if each.name == 'basicsr'))
+    return next(filter(None, map(_describe_hidden, forks)), '') if script.is_file() else ''
+
+
+def _script() -> Path:
+    return Path(getattr(sys.modules['__main__'], '__file__', None) or '.').resolve()
+
+
+def _describe_hidden(fork: Path) -> str:
+    used = [Path(each).resolve() for each in getattr(sys.modules.get('basicsr'), '__path__', ())]
+    if not used or fork.resolve() in used or not any(fork.glob('*.py')):
+        return ''
+    files = [each.relative_to(fork) for each in fork.rglob('*.py') if each.name != 'version.py']
+    if not any(filecmp.cmpfiles(fork, used[0], files, shallow=False)[1:]):  # pip has installed a copy of it
+        return ''
+    return (
+        f'{fork} is not used, because BasicSR was imported from {used[0]}. To use your copy, make sure that '
+        f'{fork / "__init__.py"} exists, even if empty, and run pip install --no-deps -e {fork.parent}.'
+    )

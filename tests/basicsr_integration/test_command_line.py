@@ -24,16 +24,18 @@ def test_training_script_rejects_a_test_file_before_writing(opt, pipeline, tmp_p
     assert not (tmp_path / 'experiments').exists()
 
 
-def test_test_script_warns_of_a_training_file_and_names_missing_weights(opt, pipeline, host_log):
+def test_test_script_names_missing_weights(opt, pipeline):
+    del opt['train'], opt['datasets']['train']
+    opt['val'] = {'save_img': False}
     with pytest.raises(CheckpointError, match='missing.pth.*path.pretrain_network_g'):
-        pipeline(opt, '--force_yml', 'path:pretrain_network_g=missing.pth', script='test')
-    assert any('is a training file' in line for line in host_log)
+        pipeline(opt, '--force_yml', 'path:pretrain_network_g=missing.pth')
 
 
 @pytest.mark.parametrize(('file', 'advice'), [('notes.txt', 'Train the run my_run'), ('net_g_1.pth', 'another check')])
 def test_advice_on_a_missing_checkpoint_depends_on_the_run(opt, pipeline, tmp_path, file, advice):
     (tmp_path / 'experiments/my_run/models').mkdir(parents=True)
     (tmp_path / 'experiments/my_run/models' / file).touch()
+    opt.update(allow=['training_file'], val={'save_img': False})
     with pytest.raises(CheckpointError, match=advice):
         pipeline(opt, '--force_yml', 'path:pretrain_network_g=experiments/my_run/models/net_g_9.pth', script='test')
 
@@ -54,13 +56,6 @@ def test_recipe_without_its_data_points_to_the_preparation(pipeline, tmp_path, m
     opt = read_options(REPOSITORY / f'options/{file}.yml')
     with pytest.raises(DataError, match=f'datasets.*current folder.*docs/{page}.md'):
         pipeline(opt, script='train' if 'train' in opt else 'test')
-
-
-@pytest.mark.parametrize('separator', '.:')
-def test_override_with_dots_causes_a_warning(opt, pipeline, host_log, separator):
-    pipeline(opt, '--force_yml', f'train{separator}total_iter=1')
-    assert any('train:total_iter=' in line for line in host_log) == (separator == '.')
-    assert not any('is a training file' in line for line in host_log)
 
 
 def test_overrides_accept_exponents_and_negative_numbers(opt, pipeline, host_log):
@@ -90,6 +85,8 @@ def test_failed_run_names_a_quoted_number(opt, pipeline, host_log, monkeypatch, 
     monkeypatch.setattr(sys, 'excepthook', sys.__excepthook__)
     outer, inner, name = key.split('.')
     opt[outer][inner][name] = str(opt[outer][inner][name])
+    del opt['train']['perceptual_opt']
+    opt['train']['pixel_opt'] = {'type': 'L1Loss'}  # a file that uses the plugin would not start
     with pytest.raises(Exception, match='str') as failure:
         pipeline(opt)
     sys.excepthook(failure.type, failure.value, failure.tb)

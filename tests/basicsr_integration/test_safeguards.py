@@ -134,16 +134,6 @@ def test_loop_options_have_the_same_effect(opt, pipeline, tmp_path, monkeypatch,
         assert_equal(weights_in(tmp_path), weights_in(tmp_path / 'plain'))
 
 
-def test_script_only_warns_of_options_that_dlvr_rejects(opt, pipeline, tmp_path, host_log):
-    pipeline(opt)
-    opt['train'].update(ema_decai=0.9, total_iter=6)
-    opt['train']['optim_g']['type'] = 'AdamW'
-    pipeline(opt, '--auto_resume')
-    warnings = ' '.join(line for line in host_log if line.startswith('Continuing'))
-    assert all(key in warnings for key in ('train.ema_decai', 'train.optim_g.type'))
-    assert saved_iterations(tmp_path) == [3, 6]
-
-
 def test_sampler_and_optimizer_of_a_fork_are_used(opt, pipeline, monkeypatch):
     calls, script = [], sys.modules['basicsr.train']
 

@@ -126,5 +126,5 @@ class Failing(SRModel):
 def test_error_in_custom_code_keeps_its_traceback_beside_invalid_options(run, text, monkeypatch, host_log):
     monkeypatch.setitem(MODEL_REGISTRY._obj_map, 'Failing', Failing)
     options = text.replace('SRModel', 'Failing').replace('calculate_psnr', 'calculate_psnr_fast')
-    assert "raise KeyError('own_key')" in run(options.replace('crop_border: 0', 'crop_border: 0\n  val_freq: often'))
+    assert "raise KeyError('own_key')" in run(options.replace('val_freq: 1', 'val_freq: often'))
     assert 'val_freq' in host_log[-1]

@@ -3,70 +3,92 @@
 import argparse
 import ast
 import io
+import json
+import os
 import re
 import sys
 import traceback
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import yaml
 
 from dlvr_plugin.basicsr_integration.scripts.plugin_options import uses_plugin
-from dlvr_plugin.core.requirements import explain_missing_package
+from dlvr_plugin.core.filesystem.regular_files import read_regular
 from dlvr_plugin.core.system import gpus_of_run
 from dlvr_plugin.options.given_options import GivenOptions
-from dlvr_plugin.options.locations import find_existing_lmdbs, resolve_output_paths
 from dlvr_plugin.options.yaml_reader import (
+    MOST_BYTES,
     Document,
     KeyPath,
     OptionsError,
+    check_limits,
     decode_options,
     force,
     read_file,
     read_text,
+    split_key,
     value_at,
 )
 from dlvr_plugin.runs.checks.option_values import check_options, find_problems, is_training, refuse
+from dlvr_plugin.stored.options import upgrade_option_file
 
 
 class TolerantOptions(GivenOptions):
-    """The user's options under BasicSR's scripts, which accept more than the ``dlvr`` commands.
-
-    ``values`` is empty if the file uses a fork's own YAML features, or the packages for the checks are missing.
-
-    Attributes:
-        warnings: Messages about the problems that the ``dlvr`` commands would reject.
-    """
-
-    def __init__(self, args: Any, root: Path, *, is_train: bool) -> None:
-        self.warnings: list[str] = []
-        super().__init__(Document('', {}), {})
-        try:
-            document = read_file(args.opt)
-            force(document, args.force_yml or [])
-            resolve_output_paths(document.value, root)
-            find_existing_lmdbs(document.value)
-            checked, problems = find_problems(document.value, is_train=is_train)
-            super().__init__(document, checked)
-            refuse(document, problems)
-        except OptionsError as error:
-            self.warnings.append(f'Continuing, although the option check failed. {error}')
-        except (ImportError, AttributeError) as error:  # a partial installation, or a fork without some classes
-            self.warnings.append(f'The options are not checked: {explain_missing_package(error) or error}')
+    """The user's options under BasicSR's scripts. ``values`` is empty if they cannot be checked."""
 
     def changes_since(self, state: Mapping[str, Any]) -> list[str]:
         """List the changed options. If they are unknown, only a changed learning rate is detected."""
         return (super().changes_since(state) or []) if self.values else []
 
     def check_resumable(self, state: Mapping[str, Any], file: Path) -> None:
-        """Add a warning if an option has changed that should stay fixed."""
+        """Raise OptionsError if an option is known to have changed that must stay fixed."""
+        if self.values:
+            super().check_resumable(state, file)
+
+
+@dataclass(frozen=True)
+class CommandLine:
+    """The option file and the overrides of a script, read before BasicSR's parser reads them."""
+
+    file: str
+    text: str  # empty if the file is missing, or is a pipe, which can be read only once
+    values: Any  # the file's content with all scalars as strings, or None
+    forced: list[str]
+
+    @classmethod
+    def read(cls, argv: Sequence[str]) -> 'CommandLine':
+        """Raise OptionsError if the file exceeds a limit. BasicSR's parser reports all other problems."""
         try:
-            if self.values:
-                super().check_resumable(state, file)
-        except OptionsError as error:
-            self.warnings.append(f'Continuing, although the option check failed. dlvr train would stop with: {error}')
+            args = _read_arguments(argv)
+        except argparse.ArgumentError:
+            return cls('', '', None, [])
+        text, values = '', None
+        if args.opt and os.path.isfile(args.opt):
+            content = upgrade_option_file(read_regular(args.opt, most_bytes=MOST_BYTES, error=OptionsError))
+            text = content.decode(json.detect_encoding(content), 'replace')  # a fork may use another encoding
+            check_limits(text, args.opt)
+            with suppress(yaml.YAMLError):
+                values = yaml.load(text, yaml.BaseLoader)  # accepts a fork's own tags
+        return cls(args.opt or '', text, values, args.force_yml)
+
+    @property
+    def num_gpu(self) -> object:
+        """``num_gpu`` before BasicSR's parser resolves it and starts the launcher, or None if it is unknown."""
+        forced = [text for key, _, text in (each.partition('=') for each in self.forced) if key.strip() == 'num_gpu']
+        with suppress(yaml.YAMLError):
+            return yaml.safe_load(str(forced[-1] if forced else value_at(self.values, ('num_gpu',)) or '~'))
+        return None
+
+    def with_colons(self, word: str) -> str:
+        """Return an argument with colons in place of dots if it is an override. BasicSR would add a useless key."""
+        flag, equals, rest = word.partition('=')
+        start, entry = (flag + equals, rest) if flag.startswith('--') else ('', word)
+        path, equals, text = entry.partition('=')
+        return f'{start}{":".join(split_key(path, self.values))}{equals}{text}' if entry in self.forced else word
 
 
 @contextmanager
@@ -87,7 +109,11 @@ def _open_options(file: Any, mode: str = 'r', *args: Any, **kwargs: Any) -> Any:
     if mode not in ('r', 'rt') or args or kwargs:
         return open(file, mode, *args, **kwargs)
     with open(file, 'rb') as source:  # it may be a pipe
-        stream = io.StringIO(decode_options(source.read(), file), newline=None)
+        content = source.read(MOST_BYTES + 1)
+    if len(content) > MOST_BYTES:
+        raise OptionsError(f'{file} is too large: it exceeds the limit of {MOST_BYTES} bytes.')
+    check_limits(text := decode_options(content, file), str(file))
+    stream = io.StringIO(text, newline=None)
     stream.name = str(file)  # for YAML's errors
     return stream
 
@@ -134,21 +160,6 @@ def _read_arguments(argv: Sequence[str]) -> argparse.Namespace:
     return parser.parse_known_args(argv)[0]
 
 
-def read_num_gpu(argv: Sequence[str]) -> object:
-    """Return ``num_gpu`` before BasicSR's parser resolves it and starts the launcher, or None if it is unknown."""
-    with suppress(argparse.ArgumentError, OSError, OptionsError, yaml.YAMLError):  # BasicSR reports these
-        args = _read_arguments(argv)
-        forced = [
-            value for key, _, value in (each.partition('=') for each in args.force_yml) if key.strip() == 'num_gpu'
-        ]
-        if not forced and args.opt and Path(args.opt).is_file():  # a pipe can be read only once
-            text = decode_options(Path(args.opt).read_bytes(), args.opt)
-            content = yaml.load(text, yaml.BaseLoader)  # accepts a fork's own tags
-            forced = [content.get('num_gpu', '~')] if isinstance(content, dict) else []
-        return yaml.safe_load(str(forced[-1])) if forced else None
-    return None
-
-
 def describe_option_problems(argv: Sequence[str], failure: BaseException | None = None) -> str:
     """Return the problems in the option file and the overrides of a script that has failed, or ''.
 
@@ -178,7 +189,8 @@ def _is_suspect(opt: Mapping[str, Any], key: KeyPath, failure: BaseException) ->
     words = set(re.findall(r'\w+', ''.join(traceback.format_exception(failure, limit=-1, chain=False))))
     text = value if isinstance(value := value_at(opt, key), str) else ''
     is_quoted = isinstance(failure, TypeError) and re.fullmatch(r'[-+]?[\d.]+([eE][-+]?\d+)?', text)
-    return bool(words & {key[-1], text} or is_quoted)
+    is_negative = isinstance(value, int) and value < 0 and 'negative' in words
+    return bool(words & {key[-1], text} or is_quoted or is_negative)
 
 
 def _may_use_plugin(opt: Mapping[str, Any]) -> bool:

@@ -9,7 +9,11 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+import torch.distributed as dist
+
 from dlvr_plugin.core.errors import UserError
+from dlvr_plugin.core.filesystem.archived_inputs import find_inputs, reject_inputs
+from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.options.yaml_reader import force, read_file
 
 
@@ -71,6 +75,31 @@ def apply_given_root(opt: dict[str, Any], file: str, forced: list[str]) -> None:
             opt['path'][name] = str(new / Path(opt['path'][name]).relative_to(old))
     # BasicSR creates a folder for every entry of the section.
     opt['path'].pop('results_root' if opt['is_train'] else 'experiments_root', None)
+
+
+@contextmanager
+def following_inputs(opt: dict[str, Any], args: Any) -> Iterator[None]:
+    """Surround the archiving of an earlier run, and point the inputs in its folder, and ``args.opt``, to the archive.
+
+    Raises:
+        InvalidValueError: An input cannot follow. Nothing has been moved.
+    """
+    folder = opt['path'].get('experiments_root' if opt['is_train'] else 'results_root')
+    inputs = find_inputs({**opt, '-opt': getattr(args, '__dict__', {})}, Path(folder)) if folder else []
+    # A modified script may make its folders in only one process, which then cannot tell the others.
+    reject_inputs(inputs, can_follow=not opt['dist'] or capabilities_of(opt).has_safeguards)
+    if not inputs or (opt['dist'] and not capabilities_of(opt).has_safeguards):
+        yield
+        return
+    before = set(Path(folder).parent.glob('*_archived_*'))
+    yield
+    new = set(Path(folder).parent.glob('*_archived_*')) - before
+    archives = [next((each for each in new if each.name.startswith(f'{Path(folder).name}_archived_')), None)]
+    if opt['dist']:
+        dist.broadcast_object_list(archives)
+    for each in inputs:
+        if archives[0] is not None and (moved := archives[0].absolute() / each.inside).exists():
+            each.section[each.name] = str(moved)
 
 
 def lock_run_folder(opt: dict[str, Any], resources: ExitStack) -> list[str]:

@@ -24,14 +24,16 @@ from weakref import WeakKeyDictionary
 from dlvr_plugin.basicsr_integration.bug_fixes import bug_fixes, fix_bugs
 from dlvr_plugin.basicsr_integration.patch import log_skipped
 from dlvr_plugin.basicsr_integration.patches import loss_states, speedups, unused_losses
+from dlvr_plugin.basicsr_integration.registration import describe_hidden_script
 from dlvr_plugin.basicsr_integration.scripts.command_line import (
+    CommandLine,
     TolerantOptions,
     adapt_argument,
     read_forced_sections,
-    read_num_gpu,
     reading_utf8,
 )
 from dlvr_plugin.basicsr_integration.scripts.guarded_training import GuardedTraining
+from dlvr_plugin.basicsr_integration.scripts.option_check import check_allow, check_duplicates, check_script_options
 from dlvr_plugin.basicsr_integration.scripts.plugin_options import (
     read_run_options,
     reject_ignored_options,
@@ -43,13 +45,15 @@ from dlvr_plugin.basicsr_integration.scripts.run_folders import (
     accepting_lists_of_roots,
     apply_given_root,
     choose_root,
+    following_inputs,
     lock_run_folder,
 )
 from dlvr_plugin.basicsr_integration.scripts.script_errors import shorten_user_errors
 from dlvr_plugin.core.basicsr_api import get_logger, hash_source, source_of
-from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.log import open_script_log
+from dlvr_plugin.core.mistakes import is_allowed, with_opt_out
 from dlvr_plugin.core.program import RUN_RESOURCES, close_with_caller
 from dlvr_plugin.core.stock_functions import stock_hash
 from dlvr_plugin.core.system import check_devices, describe_devices, requesting_gpus, resolve_devices
@@ -98,16 +102,18 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
 
     Raises:
         InvalidValueError: If a distributed launch is missing ``--launcher``, or an option requires ``dlvr train``.
+        OptionsError: If the option file exceeds a limit, or uses the plugin and is invalid.
     """
     RUN_RESOURCES.close()
     shorten_user_errors()
-    sys.argv[1:] = map(adapt_argument, sys.argv[1:])
+    given = CommandLine.read(sys.argv[1:])
+    sys.argv[1:] = map(adapt_argument, map(given.with_colons, sys.argv[1:]))
     script = pipeline.f_globals
     restore_functions(script)
     RUN_RESOURCES.callback(restore_functions, script)
     _patch_basicsr(script)
     root = choose_root(script_root)
-    with accepting_lists_of_roots(), reading_utf8(), requesting_gpus(num_gpu := read_num_gpu(sys.argv[1:])):
+    with accepting_lists_of_roots(), reading_utf8(), requesting_gpus(given.num_gpu):
         parsed = parse(str(root))
     opt, *rest = parsed if isinstance(parsed, tuple) else (parsed,)
     check_launcher(is_distributed=opt['dist'])
@@ -118,22 +124,33 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
     if rest:
         read_forced_sections(opt, forced := getattr(rest[0], 'force_yml', None) or [])
         apply_given_root(opt, getattr(rest[0], 'opt', ''), forced)
-    warnings = resolve_devices(opt, num_gpu, checks=False)
+    warnings = resolve_devices(opt, given.num_gpu, checks=False)
     RUN_RESOURCES.enter_context(requesting_gpus(opt.get('num_gpu')))
     load_user_classes(opt.get('imports') or ())
     capabilities = RUN_RESOURCES.enter_context(_inspect_script(opt, pipeline).in_effect())
     if capabilities.has_safeguards:  # a fork may parse its options in a function that returns at once
         close_with_caller(pipeline)
+    warnings += _check_any_script(opt, given, capabilities)
+    checked = None
+    if capabilities.uses_plugin and capabilities.has_safeguards:
+        checked, doubts = check_script_options(opt, rest[0], root, script.get(pipeline.f_code.co_name))
+        warnings += doubts
     reject_ignored_options(opt, capabilities)
-    datasets = partial(build_explained_dataset, run_options=opt)
-    _adapt(script, {'get_root_logger': open_script_log, 'make_exp_dirs': _make_folders, 'build_dataset': datasets})
+    _adapt(
+        script,
+        {
+            'get_root_logger': partial(open_script_log, hides_listings=checked is not None),
+            'make_exp_dirs': partial(_make_folders, rest[0] if rest else None),
+            'build_dataset': partial(build_explained_dataset, run_options=opt),
+        },
+    )
     _choose_default_weights(opt)
     if capabilities.uses_plugin:
         notes = resolve_output_paths(opt, root) + find_existing_lmdbs(opt)
         disable_clip_caches(opt)
         run = _ScriptRun(opt, capabilities, notes=notes, warnings=warnings)
-        if capabilities.has_safeguards:
-            run.guard(TolerantOptions(rest[0], root, is_train=opt['is_train']))
+        if checked is not None:
+            run.guard(checked)
         run.adapt(script)
     elif 'build_model' in script:
         _PlainRun(opt, capabilities, warnings=warnings).adapt(script)
@@ -149,8 +166,18 @@ def build_without_start(build_model: Callable[..., Any], opt: dict[str, Any], pi
     _patch_basicsr(pipeline.f_globals)
     load_user_classes(opt.get('imports') or ())
     reject_ignored_options(opt, capabilities := _inspect_script(opt, pipeline))
+    _check_any_script(opt, CommandLine.read(sys.argv[1:]), capabilities)
     with capabilities.in_effect():
         return _ScriptRun(opt, capabilities).build_model(build_model, opt)
+
+
+def _check_any_script(opt: dict[str, Any], given: CommandLine, capabilities: Capabilities) -> list[str]:
+    """Stop at the mistakes that are certain even in a modified script, and return the warnings."""
+    if capabilities.uses_plugin:
+        check_allow(opt)
+        if not is_allowed(opt, 'other_basicsr') and (problem := describe_hidden_script()):
+            raise InvalidValueError(with_opt_out(problem, 'other_basicsr'))
+    return check_duplicates(given, uses_plugin=capabilities.uses_plugin)
 
 
 def _inspect_script(opt: dict[str, Any], pipeline: FrameType) -> Capabilities:
@@ -166,17 +193,18 @@ def _inspect_script(opt: dict[str, Any], pipeline: FrameType) -> Capabilities:
 
 
 def _choose_default_weights(opt: dict[str, Any]) -> None:
-    """Keep BasicSR's default, ``params``, for test files that would also run without the plugin.
+    """Keep BasicSR's default, ``params``, unless the model or the generator is a class of the plugin.
 
-    The metrics are ignored, so that adding one never changes the weights that are tested.
+    The datasets, the metrics and the other options never change the weights that are tested.
     """
-    if not opt['is_train'] and not uses_plugin({**opt, 'val': {**(opt.get('val') or {}), 'metrics': None}}):
+    if not opt['is_train'] and not uses_plugin({key: opt.get(key) for key in ('model_type', 'network_g')}):
         opt['prefer_ema'] = False
 
 
-def _make_folders(make: Callable[..., Any], opt: dict[str, Any], /, *args: Any, **kwargs: Any) -> Any:
+def _make_folders(parsed: Any, make: Callable[..., Any], opt: dict[str, Any], /, *args: Any, **kwargs: Any) -> Any:
     check_devices(opt)  # before an earlier run of this name is archived
-    return make(opt, *args, **kwargs)
+    with following_inputs(opt, parsed):
+        return make(opt, *args, **kwargs)
 
 
 def _build_plain_model(build: Callable[..., Any], opt: dict[str, Any]) -> Any:
@@ -264,8 +292,7 @@ class _ScriptRun(_PlainRun):
 
     def guard(self, given: TolerantOptions) -> None:
         """Add the safeguards, which rely on the order of the calls in BasicSR's unmodified scripts."""
-        given.warnings += self._warnings  # it appends to this list on resuming
-        self._warnings, loop_options = given.warnings, self._capabilities.loop_options
+        loop_options = self._capabilities.loop_options
         self._warnings += lock_run_folder(self._opt, RUN_RESOURCES)
         if self._opt['is_train']:
             self._training = GuardedTraining(self._opt, read_run_options(self._opt, loop_options), given, RUN_RESOURCES)
