@@ -200,6 +200,8 @@ def datasets(phase: str) -> Variants:
             found = Section({}, is_open=True)
         is_known = not found.is_open or is_of_basicsr(dataset)
         unread = {**found.unread, **(_NO_LONGER_READ if is_known else {})}
+        if key == 'ClipTestDataset':  # it detects both, so they may remain from one of BasicSR's datasets
+            unread |= {'io_backend': '', 'cache_data': ''}
         sections[key] = found.with_options(common, elsewhere=derived, unread=unread)
     return Variants(f'dataset_{phase}', sections, 'class name of the dataset')
 

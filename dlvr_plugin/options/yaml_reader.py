@@ -99,7 +99,7 @@ def advise_on_missing(key: KeyPath) -> str:
     if key[1] == 'train':
         advice = ' To generate the input from the ground truth, use type: ClipDataset with a degradation.'
         return advice if key[2] == 'dataroot_lq' else ''
-    switch = 'set type: ClipTestDataset, remove io_backend and cache_data, and'
+    switch = 'set type: ClipTestDataset, and'
     return {
         'dataroot_gt': f' To test without ground truth, {switch} remove the metrics that require it.',
         'dataroot_lq': f' To generate the input from the ground truth, {switch} add a degradation.',

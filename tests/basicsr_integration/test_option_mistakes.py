@@ -287,6 +287,8 @@ def test_settings_of_unused_features_are_harmless():
         'logger.wandb': {'project': None, 'resume_id': 'abc'},
         'train.divergence': {'policy': 'stop', 'max_rollbacks': 3},
         'find_unused_parameters': True,
+        'datasets.val.type': 'ClipTestDataset',  # with BasicSR's io_backend
+        'datasets.val.num_frame': 1,
         'val': None,
     }
     assert find_problems(read(changes).value, is_train=True)[1] == []
