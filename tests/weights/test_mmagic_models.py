@@ -32,6 +32,7 @@ def test_command_writes_only_the_generator(weights, command, shift):
 @pytest.mark.parametrize(('key', 'shift'), [('generator', 0), ('generator_ema', 1), ('typo', 1)])
 def test_param_key_accepts_mmagics_names(weights, host_log, key, shift):
     opt = {'model_type': 'SRModel', 'is_train': False, 'num_gpu': 0, 'dist': False, 'network_g': NETWORK}
+    opt['allow'] = ['ignored_options']
     net = build_model(opt | {'path': {'pretrain_network_g': 'gan.pth', 'param_key_g': key}}).net_g
     assert net.state_dict()[BIAS].equal(weights[BIAS] + shift)
     assert any('has no key' in line for line in host_log) == (key == 'typo')

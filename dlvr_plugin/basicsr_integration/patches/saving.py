@@ -15,6 +15,7 @@ from dlvr_plugin.basicsr_integration.patch import Patch, patches
 from dlvr_plugin.basicsr_integration.patches.loss_states import additions_to_state
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.wrappers import Function
+from dlvr_plugin.options.rejection import reject
 from dlvr_plugin.runs.checks.loaded_tensors import record_load
 from dlvr_plugin.weights.checkpoint import (
     DESCRIPTION,
@@ -89,6 +90,13 @@ def _advise_on_weights(missing: Path) -> str:
     return f'Train the run {run[1]} first'
 
 
+def _check_exists(opt: dict[str, Any], letter: str, load_path: str | Path) -> None:
+    is_missing = not os.path.lexists(load_path) and not is_model_name(load_path)
+    if load_path == opt['path'].get(key := f'pretrain_network_{letter}') and is_missing:
+        fix = _advise_on_weights(Path(load_path))
+        raise CheckpointError(f'{load_path} does not exist. {fix}, or change path.{key}.{advise_on_missing(load_path)}')
+
+
 def load_network(
     self: BaseModel, net: nn.Module, load_path: str | Path, strict: bool = True, param_key: str | None = 'params'
 ) -> None:
@@ -102,12 +110,13 @@ def load_network(
         CheckpointError: The file cannot be read, is missing ``param_key``, or contains a different network.
     """
     letter = next((name[4] for name, each in vars(self).items() if each is net), '*')  # 'g' for net_g and net_g_ema
-    is_missing = not os.path.lexists(load_path) and not is_model_name(load_path)
-    if load_path == self.opt['path'].get(key := f'pretrain_network_{letter}') and is_missing:
-        fix = _advise_on_weights(Path(load_path))
-        raise CheckpointError(f'{load_path} does not exist. {fix}, or change path.{key}.{advise_on_missing(load_path)}')
+    _check_exists(self.opt, letter, load_path)
     net, content, paths = self.get_bare_model(net), read_checkpoint(load_path), self.opt['path']
-    if translated := with_basicsr_names(content, net.state_dict()):
+    translated = with_basicsr_names(content, net.state_dict())
+    is_main = f'net_{letter}' in vars(self) and self.get_bare_model(vars(self)[f'net_{letter}']) is net  # not its EMA
+    if is_main and param_key == paths.get(f'param_key_{letter}'):
+        _check_key(self.opt, letter, translated or content, load_path, is_translated=bool(translated))
+    if translated:
         content, param_key = translated, _translate_key(translated, load_path, param_key)
     is_open, has_both = 'param_key_g' not in paths, {'params', 'params_ema'} <= content.keys()
     if is_open and not self.is_train:
@@ -135,18 +144,29 @@ def load_network(
     else:
         self._print_different_keys_loading(net, weights, strict)
     result = net.load_state_dict(weights, strict=strict)
-    if f'net_{letter}' in vars(self) and self.get_bare_model(vars(self)[f'net_{letter}']) is net:
+    if is_main:
         record_load(self, letter, net, result, load_path)
+
+
+def _check_key(
+    opt: dict[str, Any], letter: str, content: dict[str, Any], path: str | Path, *, is_translated: bool
+) -> None:
+    """Reject a ``param_key`` option in whose place another key would be loaded.
+
+    A missing ``params_ema`` is no mistake, because a run without EMA has only one set of weights.
+    """
+    given = opt['path'].get(option := f'param_key_{letter}')
+    key = {**PARAM_KEYS, 'state_dict': None}.get(given, given) if is_translated else given
+    if key not in (None, 'params_ema', *content) and (is_translated or 'params' in content):
+        keys = ' or '.join(each for each in PARAM_KEYS.values() if each in content)
+        reject(
+            opt, 'ignored_options', f'path.{option}: {path} has no key {given!r}. Use {keys}.', error=CheckpointError
+        )
 
 
 def _translate_key(content: dict[str, Any], path: str | Path, key: str | None) -> str | None:
     """Return the key in a translated checkpoint."""
-    if (key := PARAM_KEYS.get(key or '', key)) in content:
-        return key
-    default = key_to_restore_with(content, path)
-    if key not in (None, 'state_dict', 'params_ema'):
-        get_root_logger().warning(f'{path} has no key {key}, so {default} is loaded. Use generator or generator_ema.')
-    return default
+    return key if (key := PARAM_KEYS.get(key or '', key)) in content else key_to_restore_with(content, path)
 
 
 @patches('the best metrics are lost when resuming', (BaseModel, 'resume_training'))

@@ -9,6 +9,7 @@ from torch import nn
 
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.known_code import is_known_code
+from dlvr_plugin.runs.checks.verdicts import Mistake
 
 _RECORDS = 'dlvr_partial_loads'  # the attribute of the model
 _UNUSED = 'dlvr_unused_tensors'
@@ -57,7 +58,7 @@ def partial_loads(model: Any) -> dict[str, PartialLoad]:
 
 
 def describe_partial_loads(model: Any, *, is_known: bool = True) -> Iterator[str]:
-    """Yield a warning for each network with missing or unused tensors in a test, or mostly missing ones in training.
+    """Yield a warning for each network of a training run whose tensors are mostly missing.
 
     A user's code may supply the other tensors. So unless the network is known, and the script and the model are too
     (``is_known``), the only warning is for a checkpoint that has supplied nothing.
@@ -66,28 +67,41 @@ def describe_partial_loads(model: Any, *, is_known: bool = True) -> Iterator[str
         CheckpointError: If the checkpoint of a known generator has supplied no tensor.
     """
     for letter, load in partial_loads(model).items():
-        found = (
-            f'path.pretrain_network_{letter}: {load.path} supplies {load.supplied} of the {load.total} tensors of '
-            f'network_{letter}. For example, {load.first_missing} is missing or has another shape.'
-        )
-        fix = f'match network_{letter} to the checkpoint, and set path.strict_load_{letter}: true.'
+        found, fix = _describe(letter, load)
         if not (is_known and is_known_code(_network(model, letter))):
             yield from [f'{found} To use it, {fix}'] * (not load.supplied)
         elif letter == 'g' and not load.supplied:
             scratch = ' To train from scratch, set path.pretrain_network_g: ~.' * bool(model.opt['is_train'])
             raise CheckpointError(f'{found} To use it, {fix}{scratch}')
-        elif not model.opt['is_train']:
-            yield f'{found} The other tensors are random, so the scores are wrong. To test it, {fix}'
-        elif 2 * load.supplied <= load.total:
+        elif model.opt['is_train'] and 2 * load.supplied <= load.total:
             yield f'{found} The other tensors are trained from scratch. If that is not intended, {fix}'
+
+
+def find_wrong_test_weights(model: Any) -> Iterator[Mistake]:
+    """Yield the ways in which the generator of a test differs from a usable checkpoint. Its code must be known."""
     path, unused = vars(model).get(_UNUSED, {}).get('g', ('', ()))
-    is_test = is_known and not model.opt['is_train']
-    if unused and is_test and 'g' not in partial_loads(model) and is_known_code(_network(model, 'g')):
-        yield (
+    if load := partial_loads(model).get('g'):
+        found, fix = _describe('g', load)
+        yield Mistake('partial_weights', f'{found} The other tensors are random. To test it, {fix}')
+    elif unused:
+        yield Mistake(
+            'partial_weights',
             f'path.pretrain_network_g: {path} has {len(unused)} layers that are missing from network_g, such as '
-            f'{unused[0]}, so the scores are not for that model. Match network_g to the checkpoint, and set '
-            'path.strict_load_g: true.'
+            f'{unused[0]}. Match network_g to the checkpoint, and set path.strict_load_g: true.',
         )
+    net = _network(model, 'g')
+    statistics = (each for each in net.named_buffers() if each[0].endswith(('running_mean', 'running_var')))
+    if name := next((name for name, each in (*net.named_parameters(), *statistics) if not each.isfinite().all()), None):
+        yield Mistake('non_finite_weights', f'net_g.{name} is NaN or infinite. Test an earlier checkpoint.')
+
+
+def _describe(letter: str, load: PartialLoad) -> tuple[str, str]:
+    """Return the problem and the fix."""
+    return (
+        f'path.pretrain_network_{letter}: {load.path} supplies {load.supplied} of the {load.total} tensors of '
+        f'network_{letter}. For example, {load.first_missing} is missing or has another shape.',
+        f'match network_{letter} to the checkpoint, and set path.strict_load_{letter}: true.',
+    )
 
 
 def _network(model: Any, letter: str) -> Any:

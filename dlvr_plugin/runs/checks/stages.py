@@ -15,7 +15,7 @@
    (``loss_use``).
 
 The manual calls ``check_start`` "the start check". It changes no weight, random state or sample order, and rejects only
-a run that has failed or has loaded no tensor. It calls only known code (see ``is_known_code``), and only observes the
+a run that has failed or has a certain mistake. It calls only known code (see ``is_known_code``), and only observes the
 real calls of a user's code.
 
 The checks of how a run is launched stay with the code that launches it: ``check_launcher`` in ``options.arguments``,
@@ -34,7 +34,7 @@ from dlvr_plugin.core.wrappers import wrap
 from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.runs.checks.batch_fit import report_broadcasts, trusted_spec
 from dlvr_plugin.runs.checks.dataset_layout import build_checked_dataset
-from dlvr_plugin.runs.checks.loaded_tensors import describe_partial_loads, partial_loads
+from dlvr_plugin.runs.checks.loaded_tensors import describe_partial_loads, find_wrong_test_weights, partial_loads
 from dlvr_plugin.runs.checks.loss_options import warn_of_drowned_losses
 from dlvr_plugin.runs.checks.loss_use import LossUse
 from dlvr_plugin.runs.checks.option_values import check_options, find_warnings
@@ -52,6 +52,7 @@ from dlvr_plugin.runs.checks.step_errors import (
     validate_and_explain,
     watch_first_steps,
 )
+from dlvr_plugin.runs.checks.verdicts import Mistake, reject_together
 from dlvr_plugin.runs.evaluation.validation import try_validation
 
 Pairs = Literal['none', 'known', 'all']
@@ -86,15 +87,15 @@ def _has_weights(opt: Mapping[str, Any]) -> bool:
     return bool(opt['path'].get('pretrain_network_g')) or opt['network_g'].get('type') == 'SpandrelNet'
 
 
-def find_option_mismatch(model: Any, datasets: Mapping[str, Any]) -> str | None:
-    """Return a mistake that is certain without any data, and that a static or flat scene would hide."""
+def find_option_mismatch(model: Any, datasets: Mapping[str, Any]) -> Iterator[Mistake]:
+    """Yield the mistakes that are certain without any data, and that a static or flat scene would hide."""
     opt, net, spec = model.opt, model.get_bare_model(model.net_g), trusted_spec(model.opt)
     is_centered = datasets and all(map(is_known_code, datasets.values()))
     if spec and is_centered and (problem := spec.describe_off_center()):
-        return problem
+        yield Mistake('wrong_frame', problem)
     if not opt['is_train'] and not _has_weights(opt) and is_known_code(net) and [*net.parameters()]:
-        return 'path.pretrain_network_g is not set, so the test scores random weights. Set it to a checkpoint.'
-    return None
+        message = 'path.pretrain_network_g is not set, so the test would score random weights. Set it to a checkpoint.'
+        yield Mistake('random_weights', message)
 
 
 def compare_with_data(model: Any, datasets: Mapping[str, Any], pairs: Pairs) -> str | None:
@@ -140,7 +141,8 @@ def check_start(
         naming: Returns a context manager that adds the location of an option section to errors.
 
     Raises:
-        UserError: If the checkpoint supplies no tensor, or the first validation frame or the trial step fails.
+        UserError: If the weights or the restored frame are wrong, or the first validation frame or the trial step
+            fails. With known code, all processes must therefore call this function.
     """
     model.start_warnings, model.start_conflicts = [], []
     # A user's script or model may load weights, convert the frames or call the networks in any way.
@@ -155,7 +157,7 @@ def check_start(
     else:
         _try_first_frames(model, loaders, naming, may_run_anything=pairs == 'all')
     if is_known:
-        _check_starting_model(model, loaders, train_set, pairs)
+        _check_starting_model(model, loaders, train_set, pairs, naming)
 
 
 def _warn(found: list[str], text: str) -> None:
@@ -167,6 +169,11 @@ def _check_weights(model: Any, *, is_known: bool) -> None:
     with skipped_on_error('the loaded tensors', CheckpointError):
         for text in describe_partial_loads(model, is_known=is_known):
             _warn(model.start_warnings, text)
+    if is_known and not model.opt['is_train']:
+        found: list[Mistake] = []
+        with skipped_on_error('the weights of the test'):
+            found += find_wrong_test_weights(model) if is_known_code(model.get_bare_model(model.net_g)) else ()
+        model.start_warnings += reject_together(model.opt, found)
 
 
 def _check_first_step(model: Any, trial_step: Callable[[], object] | None) -> None:
@@ -199,10 +206,17 @@ def _check_own_validation(model: Any, loaders: Mapping[str, Any], *, is_known: b
         model.validation = wrap(model.validation, partial(validate_and_explain, model, dict(loaders)))
 
 
-def _check_starting_model(model: Any, loaders: Mapping[str, Any], train_set: Any, pairs: Pairs) -> None:
-    with skipped_on_error('the starting model'):
-        datasets = {'train': train_set} if train_set is not None else {}
+def _check_starting_model(
+    model: Any, loaders: Mapping[str, Any], train_set: Any, pairs: Pairs, naming: _Naming
+) -> None:
+    datasets = {'train': train_set} if train_set is not None else {}
+    found: list[Mistake] = []
+    with skipped_on_error('the options of the generator'):
         datasets |= {section: loader.dataset for section, loader in loaders.items()}
+        found += find_option_mismatch(model, datasets)
+    with naming('network_g'):
+        model.start_warnings += reject_together(model.opt, found)
+    with skipped_on_error('the starting model'):
         # One mismatch also causes the later ones, which would only name wrong causes.
-        if mismatch := find_option_mismatch(model, datasets) or compare_with_data(model, datasets, pairs):
+        if not found and (mismatch := compare_with_data(model, datasets, pairs)):
             _warn(model.start_warnings, mismatch)

@@ -35,7 +35,7 @@ def try_run(document: Document, root: Path, *, is_train: bool | None = None) -> 
         if is_train:
             with _prepared_training(document, root):
                 return
-        prepare_test(*_complete(document, root, is_train=False), pairs='none')
+        _prepare_without_weights(document, root)
 
 
 def find_start_warnings(document: Document, root: Path) -> list[str]:
@@ -67,11 +67,18 @@ def measure_step(document: Document, root: Path) -> float:
 def measure_validation(document: Document, root: Path) -> float:
     """Measure the duration of one pass over the datasets of a test file in seconds. See ``try_run``."""
     with muted(), requesting_gpus(document.value.get('num_gpu')):
-        model, loaders = prepare_test(*_complete(document, root, is_train=False), pairs='none')
+        model, loaders = _prepare_without_weights(document, root)
         start = time.perf_counter()
         for loader in loaders:
             validate(model, loader, model.opt['name'], None)
         return time.perf_counter() - start
+
+
+def _prepare_without_weights(document: Document, root: Path) -> tuple[Any, list[Any]]:
+    """Build a test whose scores are not used, so that it can precede the training run that produces its weights."""
+    opt, given = _complete(document, root, is_train=False)
+    opt['allow'] = [*(opt.get('allow') or ()), 'random_weights']
+    return prepare_test(opt, given, pairs='none')
 
 
 @contextmanager
@@ -93,4 +100,6 @@ def _complete(document: Document, root: Path, *, is_train: bool) -> tuple[dict[s
     opt, given = complete_options(document, root, is_train=is_train)
     for dataset in opt['datasets'].values():
         dataset.update(num_worker_per_gpu=0, persistent_workers=False)
+    if (opt.get('network_t') or {}).get('norm') == 'sync':  # such a file is for a launcher, with one GPU per process
+        opt['num_gpu'] = min(opt['num_gpu'], 1)
     return opt, given

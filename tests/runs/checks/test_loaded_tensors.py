@@ -8,7 +8,7 @@ from torch import nn
 
 from dlvr_plugin.archs.layers import convert_to_channels_last
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.runs.checks.loaded_tensors import describe_partial_loads, record_load
+from dlvr_plugin.runs.checks.loaded_tensors import describe_partial_loads, find_wrong_test_weights, record_load
 
 
 def loaded(*parts, kind=nn.ModuleDict, **options):
@@ -28,9 +28,9 @@ def test_empty_load_is_rejected_after_a_change_of_the_memory_format():
 
 
 def test_part_with_its_own_file_is_not_called_random():
-    assert list(describe_partial_loads(loaded('body', spynet_path='a.pth', edvr_path='b.pth'))) == []
-    (warning,) = describe_partial_loads(loaded('body', spynet_path='a.pth', edvr_path=None))
-    assert ('2 of the 4' in warning, 'edvr.weight' in warning) == (True, True)
+    assert list(find_wrong_test_weights(loaded('body', spynet_path='a.pth', edvr_path='b.pth'))) == []
+    ((_, message, _),) = find_wrong_test_weights(loaded('body', spynet_path='a.pth', edvr_path=None))
+    assert ('2 of the 4' in message, 'edvr.weight' in message) == (True, True)
 
 
 @pytest.mark.parametrize(('kind', 'is_known'), [(type('Own', (nn.ModuleDict,), {}), True), (nn.ModuleDict, False)])

@@ -89,9 +89,9 @@ MISTAKES = {
     ),
     # The checkpoint does not supply the network.
     'few tensors in training': ('stock', LOOSE | {'network_g.num_feat': 16}, WARNS, ['of the 156', 'from scratch']),
-    'few tensors in a test': ('test', LOOSE | {'network_g.num_feat': 16}, WARNS, ['of the 156', 'random']),
-    'one block is missing': ('test', LOOSE | {'network_g.num_reconstruct_block': 17}, WARNS, ['156 of the 160']),
-    'surplus blocks': ('test', LOOSE | {'network_g.num_reconstruct_block': 10}, WARNS, ['12 layers', 'reconstruction']),
+    'few tensors in a test': ('test', LOOSE | {'network_g.num_feat': 16}, STOPS, ['of the 156', 'random']),
+    'one block is missing': ('test', LOOSE | {'network_g.num_reconstruct_block': 17}, STOPS, ['156 of the 160']),
+    'surplus blocks': ('test', LOOSE | {'network_g.num_reconstruct_block': 10}, STOPS, ['12 layers', 'reconstruction']),
     'no tensors, channels last': (
         'mixed',
         LOOSE | {'path.pretrain_network_g': 'ovd-s-pixel', 'train.channels_last': True},
@@ -99,10 +99,10 @@ MISTAKES = {
         ['0 of the 156'],
     ),
     'no tensors': ('test', LOOSE | {'path.pretrain_network_g': 'ovd-s-pixel'}, STOPS, ['0 of the 156', 'network_g']),
-    'no checkpoint': ('stock test', SCRATCH, WARNS, ['pretrain_network_g', 'random weights']),
+    'no checkpoint': ('test', SCRATCH, STOPS, ['pretrain_network_g', 'random weights']),
     # The run works, but compares the wrong frames.
-    'seven frames, center 2': ('paper', SEVEN_FRAMES | {'network_g.center_frame_idx': 2}, WARNS, ['center_frame_idx']),
-    'test with center 4': ('test', {'network_g.center_frame_idx': 4}, WARNS, ['center_frame_idx is 4', '~']),
+    'seven frames, center 2': ('paper', SEVEN_FRAMES | {'network_g.center_frame_idx': 2}, STOPS, ['center_frame_idx']),
+    'test with center 4': ('test', {'network_g.center_frame_idx': 4}, STOPS, ['center_frame_idx', 'is 4', '~']),
     'damaged weights': ('mixed', {'path.pretrain_network_g': 'datasets/bright.pth'}, WARNS, ['worse than bicubic']),
     'another degradation': ('test', {'datasets.test.dataroot_lq': 'datasets/REDS4/BDx4'}, WARNS, ['too far', 'BD']),
     'delayed input': ('test', {'datasets.test.dataroot_lq': 'datasets/REDS4/late_x4'}, WARNS, ['1 frame early']),

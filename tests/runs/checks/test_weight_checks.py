@@ -53,7 +53,8 @@ def test_truncated_checkpoint_and_missing_key_are_reported(weights, tmp_path):
     assert 'truncated' in refusal(weights)
     path.write_bytes(content)
     weights['path']['param_key_g'] = 'weights'
-    assert refusal(weights) == ''  # BasicSR falls back to params
+    assert re.match(r"path.param_key_g: .* no key 'weights'", refusal(weights))
+    assert refusal(weights | {'allow': ['ignored_options']}) == ''  # BasicSR falls back to params
     torch.save({'net': {}}, path)
     assert re.search(r"key 'weights'.*\bnet\b", refusal(weights))
 
