@@ -36,7 +36,7 @@ _LOSS_TYPES: dict[str, dict[str, Any]] = {
     'PerceptualLoss': {'layer_weights': section(_LAYERS), 'vgg_type': _VGG, 'criterion': _CRITERION},
 }
 _SHAPE_T = ('recipe', 'backbone', 'start', 'num_channels', 'layers')  # these shape the state of a self-training loss
-_OTHER_T = OnResume(note='T restarts if the saved T no longer fits; if no option selects a recipe, the saved one stays')
+_OTHER_T = OnResume(note='the run stops if the saved T no longer fits; if no option selects a recipe, it is kept')
 _METRIC_TYPES: dict[str, Any] = {
     'crop_border': Annotated[int, NOT_NEGATIVE],
     'input_order': Literal['HWC'],

@@ -6,6 +6,7 @@ from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
+from pathlib import Path
 from types import FunctionType, MethodType, ModuleType
 from typing import Any
 from weakref import WeakKeyDictionary
@@ -15,6 +16,10 @@ from torch.optim import Optimizer
 from torch.utils.data import DataLoader, Dataset
 
 from dlvr_plugin.core.basicsr_api import get_logger
+from dlvr_plugin.core.errors import CheckpointError
+from dlvr_plugin.core.filesystem.regular_files import hash_file
+from dlvr_plugin.core.known_code import is_known_code
+from dlvr_plugin.core.mistakes import is_allowed, with_opt_out
 from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.core.typed_values import as_yaml
 from dlvr_plugin.stored.options import WHERE_TO_FIND_T
@@ -77,26 +82,74 @@ def loss_states_of(model: Any) -> dict[str, dict[str, Tensor]]:
 
 
 def restore_losses(model: Any, states: Mapping[str, Mapping[str, Tensor]]) -> None:
-    """Load the ``losses`` entry of a training state. A loss whose state is missing or does not fit keeps its new T."""
-    logger = get_logger()
-    for path, loss in learned_losses_of(model).items():
+    """Load the ``losses`` entry of a training state. A loss may have moved, and a new loss keeps its new T.
+
+    Raises:
+        CheckpointError: If no loss can load one of the saved loss networks.
+    """
+    losses, unused, causes = learned_losses_of(model), dict(states), dict[str, str]()
+    for loss in losses.values():
         _CONFIGURED.setdefault(loss, getattr(loss, 'recipe', None))
-        if path not in states:
-            logger.warning(f'The training state does not contain {option_of(path)}, so its loss network T restarts.')
-        else:
-            try:
-                loss.load_state_dict(states[path])
-            except RuntimeError as error:
-                if is_out_of_memory(error):
-                    raise
-                lines = [each.strip() for each in str(error).splitlines() if not re.search(_OF_PYTORCH, each)]
-                cause = re.split(r'(?<=\.) ', ' '.join(lines))[0]  # the advice that follows is for Python code
-                shaping = 'recipe, backbone, start, num_channels and layers' if hasattr(loss, 'recipe') else 'network_t'
-                logger.warning(
-                    f'{option_of(path)} does not match the training state, so its loss network T restarts. '
-                    f'{cause}{" " * bool(cause)}To keep the saved T, restore the earlier {shaping}, and resume from '
-                    'this state under a new name.'
-                )
+    # Equal losses that have all moved are matched in their order.
+    pairs = [(path, saved) for path in losses for saved in states]
+    if losses.keys() <= states.keys() or states.keys() <= losses.keys():
+        pairs.sort(key=lambda pair: pair[0] != pair[1])
+    # A loss without a chosen recipe adopts any other, so it must not take the state of a loss with that recipe.
+    pairs.sort(key=lambda pair: _kind_of(losses[pair[0]].state_dict()) != _kind_of(states[pair[1]]))
+    for path, saved in pairs:
+        if path in losses and saved in unused:
+            if (cause := _try_to_load(losses[path], states[saved])) is None:
+                del losses[path], unused[saved]
+            else:
+                causes.setdefault(saved, f'It does not match {option_of(path)}. {cause}'.strip())
+    for saved in () if unused and _freezes_saved_t(model) else unused:
+        # A custom model may build a loss later, and load its state itself.
+        _reject_unused_t(model, saved, causes.get(saved), is_certain=bool(losses) or is_known_code(type(model)))
+    for path in losses:
+        get_logger().warning(f'The training state has no T for {option_of(path)}, so its loss network T restarts.')
+
+
+def _kind_of(state: Mapping[str, Tensor]) -> dict[str, Any]:
+    """Return the parts of a loss's state that its class and its recipe determine."""
+    tensors = {name: each for name, each in state.items() if isinstance(each, Tensor)}
+    return {name: each.tolist() if name == 'recipe_name' else each.shape for name, each in tensors.items()}
+
+
+def _try_to_load(loss: nn.Module, state: Mapping[str, Tensor]) -> str | None:
+    """Return None if a self-training loss has loaded a state. Otherwise, it is unchanged, and the cause is returned."""
+    try:
+        loss.load_state_dict(state)
+    except RuntimeError as error:
+        if is_out_of_memory(error):
+            raise
+        lines = [each.strip() for each in str(error).splitlines() if not re.search(_OF_PYTORCH, each)]
+        return re.split(r'(?<=\.) ', ' '.join(lines))[0]  # the advice that follows is for Python code
+    return None
+
+
+def _options_of(model: Any) -> Mapping[str, Any]:
+    return found if isinstance(found := getattr(model, 'opt', None), Mapping) else {}
+
+
+def _freezes_saved_t(model: Any) -> bool:
+    """Return True if a loss has loaded its frozen T from the training state that the run resumes from."""
+    digests = {getattr(each, 'frozen_digest', None) for _, each in _holders(model)} - {None}
+    file = (_options_of(model).get('path') or {}).get('resume_state')
+    return bool(digests and file and Path(file).is_file() and hash_file(Path(file)) in digests)
+
+
+def _reject_unused_t(model: Any, saved: str, cause: str | None, *, is_certain: bool) -> None:
+    message = (
+        f'No loss can load the trained loss network T that the training state has for {option_of(saved)}. '
+        f'{cause or "That loss was removed, or no longer trains its T."} To keep this T, restore the earlier loss with '
+        'its recipe, backbone, start, num_channels, layers and network_t.'
+    )
+    if is_allowed(_options_of(model), 'new_loss_network'):
+        get_logger().info(f'Continuing, because allow lists new_loss_network: {message}')
+    elif is_certain:
+        raise CheckpointError(with_opt_out(message, 'new_loss_network'))
+    else:
+        get_logger().warning(message)
 
 
 def log_recipes(model: Any, chosen: Mapping[str, tuple[str, Any] | None] | None = None) -> None:
@@ -115,7 +168,8 @@ def _log_recipe(model: Any, path: str, loss: Any, option: str, section: Any) -> 
         return
     if loss.recipe != configured:
         reason = (
-            f'because the training state has it and no recipe is set. To switch and restart T, set recipe: {configured}'
+            'because the training state has it and no recipe is set. To switch and restart T, set '
+            f'recipe: {configured} and allow: [new_loss_network]'
         )
     elif not isinstance(section, Mapping):
         reason = f'as {type(model).__name__} built it'
@@ -158,8 +212,18 @@ def loss_settings_of(model: Any) -> dict[str, dict[str, Any]]:
 
 
 def read_loss_settings(model: Any, state: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
-    """Return the settings of a training state by the path of their loss."""
-    return upgrade_loss_settings(state, _holders(model))
+    """Return the settings of a training state by the current path of their loss."""
+    holders = dict(_holders(model))
+    saved = upgrade_loss_settings(state, holders.items())
+    has_moved = len(saved) == len(holders) and saved.keys() != holders.keys()
+    return dict(zip(holders, saved.values(), strict=True)) if has_moved else saved
+
+
+def log_kept(section: str, name: str, value: Any) -> None:
+    """Log that a resumed run keeps an earlier default."""
+    get_logger().info(
+        f'{section} keeps {name}: {as_yaml(value)}, with which this run has started. To change it, set that option.'
+    )
 
 
 def keep_loss_settings(model: Any, saved: Mapping[str, Mapping[str, Any]]) -> None:
@@ -175,10 +239,7 @@ def keep_loss_settings(model: Any, saved: Mapping[str, Mapping[str, Any]]) -> No
             )
         for name, default in holder.default_settings().items():
             if settings.get(name, default) != default and holder.keep_setting(name, settings[name]):
-                logger.info(
-                    f'{option} keeps {name}: {as_yaml(settings[name])}, with which this run has started. To change '
-                    'it, set that option.'
-                )
+                log_kept(option, name, settings[name])
         if digest and settings.get(_DIGEST, digest) != digest:
             now = 'the bundled T' if holder.has_bundled_t else 'its checkpoint'
             fix = f'its file. {WHERE_TO_FIND_T}' if settings[_DIGEST] else 'the training state.'

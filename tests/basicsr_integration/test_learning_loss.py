@@ -114,11 +114,11 @@ def test_loss_that_is_added_on_resuming_gets_the_current_defaults(entry_point, c
     assert (settings['random_shift'], settings['flips']) == (None, None)
 
 
-def resumed(tmp_path, before, after, *, is_earlier=False):
+def resumed(tmp_path, before, after, *, is_earlier=False, allow=()):
     """Return the loss of a model with the options ``after``, which has resumed a run with the options ``before``."""
     models = []
     for loss in (before, after):
-        opt = image_options(tmp_path / str(len(models))) | {'is_train': True, 'dist': False}
+        opt = image_options(tmp_path / str(len(models))) | {'is_train': True, 'dist': False, 'allow': allow}
         opt['train']['perceptual_opt'] = {'type': 'DiscriminativeSpaceLoss', **loss}
         models.append(build_model(opt))
     state = {name: [each.state_dict() for each in getattr(models[0], name)] for name in ('optimizers', 'schedulers')}
@@ -137,13 +137,13 @@ def test_flips_that_are_added_to_an_earlier_run_get_their_shift(tmp_path):
 
 
 def test_freezing_a_learning_t_on_resuming_reports_the_other_t(tmp_path, host_log):
-    resumed(tmp_path, LEARNING, {})
+    resumed(tmp_path, LEARNING, {}, allow=['new_loss_network'])
     assert any('another loss network' in line and 'path to the training state' in line for line in host_log)
 
 
 def test_shallower_t_restarts_with_all_its_layers(tmp_path):
     shallow = {**LEARNING, 'network_t': {**TINY, 'num_feat': [4, 4]}}
-    assert resumed(tmp_path, LEARNING, shallow).matching.layers == (1, 2)
+    assert resumed(tmp_path, LEARNING, shallow, allow=['new_loss_network']).matching.layers == (1, 2)
 
 
 @pytest.mark.parametrize('width', [256, 64])

@@ -65,7 +65,12 @@ def _save(original: Callable[..., Any], self: Any, /, *args: Any, **kwargs: Any)
 def additions_to_state(model: Any) -> dict[str, Any]:
     """Return the entries of a training state that the wrapper of ``resume_training`` reads."""
     trained = None if hasattr(model, 'run_state') else _trained_names(model)  # the safeguards match tensors by name
-    additions = {'losses': loss_states_of(model), 'loss_settings': loss_settings_of(model), 'trained_g': trained}
+    additions: dict[str, Any] = {
+        'losses': loss_states_of(model),
+        'loss_settings': loss_settings_of(model),
+        'trained_g': trained,
+    }
+    additions['automatic_settings'] = getattr(model, 'automatic_settings', None)
     return {key: value for key, value in additions.items() if value}
 
 

@@ -109,6 +109,7 @@ def test_changed_recipe_on_resume_does_what_the_log_says(
     (line,) = (line for line in train(opt) if 'train.perceptual_opt uses' in line)
     assert before.get('recipe', 'antialiased recipe, which is the default') in line
     opt['train'].update(total_iter=2, perceptual_opt=LOSS | after)
+    opt['allow'] = ['new_loss_network'] * restarts
     log = train(opt, '--auto_resume')
     (line,) = (line for line in log if 'train.perceptual_opt uses' in line)
     assert f'the {recipe} recipe' in line
