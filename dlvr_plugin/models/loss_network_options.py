@@ -9,6 +9,7 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.method.paper.loss_network import BNStatistics, Fake
 from dlvr_plugin.models.host_contract import GeneratorType
+from dlvr_plugin.options.rejection import reject
 
 _OTHER_STATISTICS = OnResume(
     'applied',
@@ -93,6 +94,13 @@ class LossNetworkOptions:
         train = opt['train']
         _require(opt, 'network_t', where='the options')
         _require(train, 'optim_t', where='train')
+        if opt['network_t'].get('norm') == 'sync' and not opt.get('dist') and opt.get('num_gpu', 0) > 1:
+            reject(
+                opt,
+                'ignored_options',
+                f'network_t.norm: sync has no effect on {opt["num_gpu"]} GPUs in one process, where each GPU uses its '
+                'own statistics. Start one process per GPU with torchrun and --launcher pytorch, or use norm: batch.',
+            )
         values = cls.read_section(dict(train.get(cls.section) or {}), opt)
         return cls(**values, init_t_iters=train.get('init_t_iters', 0))
 

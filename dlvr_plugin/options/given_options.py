@@ -6,30 +6,48 @@ schema as validation, so it covers every declared option.
 
 import re
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import zip_longest
 from pathlib import Path
 from typing import Any
 
 from dlvr_plugin.core.declarations import OnResume
+from dlvr_plugin.core.mistakes import is_allowed, with_opt_out
 from dlvr_plugin.core.typed_values import as_yaml, plain
+from dlvr_plugin.options.defaults import defaults_of, restore_defaults
 from dlvr_plugin.options.run import run_options
 from dlvr_plugin.options.sections import NOT_DECLARED, Option, Section, Variants
 from dlvr_plugin.options.yaml_reader import Document, KeyPath, OptionsError, Problem, dotted, format_report, value_at
+from dlvr_plugin.stored.states import upgrade_defaults
 from dlvr_plugin.weights.training_state import advise_new_run
 
 _NOT_DESCRIBED = Option()
+_SAME_MOMENTS = ('Adam', 'AdamW')
 
 
 class GivenOptions:
     """The options that the user set in the option file and on the command line, excluding derived values.
 
-    ``values`` contains the validated options as plain strings, numbers, booleans, lists and dictionaries.
+    Attributes:
+        values: The validated options as plain strings, numbers, booleans, lists and dictionaries.
+        defaults: The defaults in effect, which ``keep_defaults`` sets. See ``options.defaults`` for their names.
+        kept: The values among them that differ from the current defaults, by key.
     """
 
     def __init__(self, document: Document, checked: Mapping[str, Any]) -> None:
         self._document = document
         self.values: dict[str, Any] = plain(checked)
+        self.defaults: dict[str, Any] = {}
+        self.kept: dict[KeyPath, Any] = {}
+
+    def keep_defaults(self, opt: dict[str, Any], state: Mapping[str, Any] | None, *, is_script: bool = False) -> None:
+        """Record the defaults of a run. If it resumes, write those that have changed since its start into ``opt``.
+
+        Nothing must have been built from ``opt`` yet. ``is_script`` is true under BasicSR's script.
+        """
+        saved = upgrade_defaults(state, is_script=is_script) if state else {}
+        self.defaults = defaults_of(opt, saved)
+        self.kept = restore_defaults(opt, saved)
 
     def refusal(self, section: KeyPath, message: str) -> OptionsError | None:
         """Build an OptionsError that includes the file name and line number of the invalid option.
@@ -68,14 +86,12 @@ class GivenOptions:
 
         Returns None if the training state has no saved options.
         """
-        before = _options_in(state)
-        if before is None:
+        if _options_in(state) is None:
             return None
         first = f'from iteration {state["iter"] + 1}'
         return [
             f'{each}, {first}{f" ({each.on_resume.note})" if each.on_resume.note else ""}.'
-            for each in find_differences(before, self.values)
-            if each.on_resume.rule == 'applied'
+            for each in _find_changes(state, self.values)
         ]
 
     def check_resumable(self, state: Mapping[str, Any], file: Path) -> None:
@@ -84,14 +100,14 @@ class GivenOptions:
         Raises:
             OptionsError: An option that must stay fixed has changed. The message shows the old and new values.
         """
-        differences = find_differences(_options_in(state) or self.values, self.values)
-        found = [each for each in differences if each.on_resume.rule == 'refused']
-        if not found:
+        found = [each for each in _find_changes(state, self.values) if each.on_resume.rule == 'refused']
+        if not found or is_allowed(self.values, 'changed_options'):
             return
         lines = [f'{self._document.place(each.key)}: {each}: {each.on_resume.note}.' for each in found]
         report = format_report(f'{self._document.name} ({file} cannot be resumed with these changes)', lines)
+        advice = f'Revert these changes to resume, or {advise_new_run(file, state["iter"])} (the saved generator).'
         raise OptionsError(
-            f'{report}\nRevert these changes to resume, or {advise_new_run(file, state["iter"])}',
+            f'{report}\n{with_opt_out(advice, "changed_options")}',
             [Problem(each.key, each.on_resume.note) for each in found],
         )
 
@@ -119,8 +135,25 @@ def find_differences(before: Mapping[str, Any], after: Mapping[str, Any]) -> lis
 
 def changed_keys(state: Mapping[str, Any], values: Mapping[str, Any]) -> list[str]:
     """Return the dotted keys of the options that affect training and are known to differ from a training state's."""
-    found = find_differences(before, values) if (before := _options_in(state)) and values else []
-    return [dotted(each.key) for each in found if each.on_resume.rule != 'free']
+    return [dotted(each.key) for each in _find_changes(state, values)]
+
+
+def _find_changes(state: Mapping[str, Any], values: Mapping[str, Any]) -> list[Difference]:
+    """Return the differences from a state's options that affect training. An absent option has the run's default."""
+    if not (before := _options_in(state)) or not values:
+        return []
+    after = plain(values)
+    for options in (before, after):
+        restore_defaults(options, upgrade_defaults(state))
+    found = (each for each in find_differences(before, after) if each.on_resume.rule != 'free')
+    return [replace(each, on_resume=OnResume()) if _keeps_moments(each) else each for each in found]
+
+
+def _keeps_moments(change: Difference) -> bool:
+    """Return True for a change of the optimizer after which each tensor can continue with its saved moments."""
+    if re.fullmatch(r'train\.optim_\w+\.type', key := dotted(change.key)):
+        return change.before in _SAME_MOMENTS and change.after in _SAME_MOMENTS
+    return key == 'train.freeze_g'
 
 
 def _differences(

@@ -14,6 +14,21 @@ UNKNOWN_SETTINGS = (
 
 _DEFAULTS = {'random_shift': 0, 'flips': False}
 _NUM_LAYERS = 4
+_DEFAULTS_UP_TO_0_11: tuple[tuple[str, Any, Callable[[Mapping[str, Any], bool], bool]], ...] = (
+    (
+        'train.divergence.max_offset',
+        None,
+        lambda options, is_script: is_script and not (options.get('train') or {}).get('divergence'),
+    ),
+    (
+        'realistic.last',
+        {},  # ~ selected the preset's stage
+        lambda options, is_script: any(
+            each.get('type') == 'realistic' and each.get('last', {}) is None for each in _sections_in(options)
+        ),
+    ),
+)
+"""The name and the value of each default that has changed since, and whether it applied to a run's options."""
 
 
 def upgrade_state(state: Mapping[str, Any]) -> dict[str, Any]:
@@ -21,6 +36,17 @@ def upgrade_state(state: Mapping[str, Any]) -> dict[str, Any]:
     unknown = dict.fromkeys(('seed', 'division', 'tensor_names'))
     # A state that does not record its validation counts as validated.
     return {**unknown, 'rollbacks': 0, 'validated': state['iter'], 'is_spare': False, 'scalers': {}, **state}
+
+
+def upgrade_defaults(state: Mapping[str, Any], *, is_script: bool = False) -> dict[str, Any]:
+    """Return the ``defaults`` entry of a training state, which is inferred for the states up to 0.11.
+
+    Those states do not record their entry point. It is assumed to be BasicSR's script if that resumes them.
+    """
+    if 'defaults' in state:
+        return dict(state['defaults'])
+    options = found if isinstance(found := state.get('options'), Mapping) else {}
+    return {name: value for name, value, applies in _DEFAULTS_UP_TO_0_11 if applies(options, is_script)}
 
 
 def upgrade_setups(

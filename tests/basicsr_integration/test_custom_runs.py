@@ -145,7 +145,6 @@ def test_changed_rate_applies_to_a_state_without_options(entry_point, opt):
     assert torch.load(state_file(3))['optimizers'][0]['param_groups'][0]['lr'] == 0.5
 
 
-@pytest.mark.parametrize('entry_point', ['script'], indirect=True)
 @pytest.mark.parametrize(('layers', 'steps'), [(['body.1'], [1, 3]), (['tail'], [1, 3]), (None, [1, 3, 3])])
 def test_moments_stay_with_their_tensors_if_the_frozen_layers_change(entry_point, opt, host_log, layers, steps):
     opt['train']['freeze_g'] = ['body.0']
@@ -369,11 +368,10 @@ def test_layers_that_the_model_replaces_are_also_frozen(entry_point, opt):
     assert changed_by(entry_point, opt) == {'body.1.weight', 'body.1.bias', 'tail.weight', 'tail.bias'}
 
 
-def test_resuming_accepts_another_spelling_and_warns_of_released_statistics(entry_point, opt, host_log):
+def test_resuming_accepts_another_spelling(entry_point, opt, host_log):
     opt['train'].update(freeze_g=['tail'], freeze_norm_g=True)
     assert entry_point(opt) == extend(entry_point, opt, freeze_g='tail', freeze_norm_g=None) == 0
     assert not any('other layers' in line for line in host_log)
-    assert any('Without train.freeze_norm_g' in line for line in host_log)
 
 
 def test_rate_that_follows_the_validation_changes_once_and_is_saved(entry_point, opt, clip_root, host_log):

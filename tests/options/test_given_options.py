@@ -135,17 +135,16 @@ def test_resume_error_shows_changed_option_and_suggests_fix(opt, tmp_path):
     state = {'iter': 1200, 'options': given(opt).values}
     file = tmp_path / 'experiments/a/training_states/1200.state'
     given(opt).check_resumable(state, file)
-    opt['train']['optim_g']['type'] = 'AdamW'
-    opt['train']['optim_g']['lr'] = 1e-6
+    opt['train']['optim_g'].update(amsgrad=True, lr=1e-6)
     with pytest.raises(OptionsError) as error:
         given(opt).check_resumable(state, file)
     message = str(error.value)
     assert '1 problem in options.yml' in message
     assert f'{file} cannot be resumed' in message
-    assert 'train.optim_g.type: Adam -> AdamW' in message
+    assert 'train.optim_g.amsgrad: false -> true' in message
     assert f'path.pretrain_network_g: {tmp_path / "experiments/a/models/net_g_1200.pth"}' in message
     assert 'lr' not in message
-    assert [problem.key for problem in error.value.problems] == [('train', 'optim_g', 'type')]
+    assert [problem.key for problem in error.value.problems] == [('train', 'optim_g', 'amsgrad')]
 
 
 def test_training_can_resume_from_state_without_saved_options(opt):

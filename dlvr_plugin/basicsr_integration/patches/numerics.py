@@ -28,7 +28,10 @@ def forward_dcn(self: Any, x: Tensor, feat: Tensor) -> Tensor:
     offset, mask = out[:, : 2 * num_masks], out[:, 2 * num_masks :].sigmoid()
     if self.training and hasattr(self, 'largest_offset'):
         with torch.no_grad():
-            torch.maximum(self.largest_offset, offset.abs().mean(), out=self.largest_offset)
+            largest = self.largest_offset
+            if (by_device := getattr(self, 'offsets_by_device', None)) is not None:
+                largest = by_device.setdefault(offset.device, torch.zeros_like(largest))
+            torch.maximum(largest, offset.abs().mean(), out=largest)
     elif _has_values(offset):
         _check_offsets(self, offset.detach())
     with autocast_disabled(x.device):

@@ -24,7 +24,9 @@ from torch.utils.data import Sampler
 
 from dlvr_plugin.basicsr_integration.patch import note_skipped
 from dlvr_plugin.basicsr_integration.scripts.command_line import TolerantOptions
+from dlvr_plugin.basicsr_integration.scripts.plugin_options import read_run_options
 from dlvr_plugin.core.errors import DivergenceError, StopRequested
+from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.wrappers import wrap
 from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.options.run_options import RunOptions
@@ -87,7 +89,8 @@ class GuardedTraining:
     def __init__(self, opt: dict[str, Any], options: RunOptions, given: TolerantOptions, resources: ExitStack) -> None:
         self._opt, self._options, self._given, self._resources = opt, options, given, resources
         self._tb_logger = self._batch = None
-        self._is_stepping = False
+        self._validated_now = -1  # the last iteration that was validated since the script started
+        self._is_stepping = self._has_final_scores = False
 
     @property
     def adapters(self) -> dict[str, Callable[..., Any]]:
@@ -100,6 +103,10 @@ class GuardedTraining:
         self._position = Position.at_start(self._state, self._opt, self._given)
         if self._state:
             self._given.check_resumable(self._state, Path(self._opt['path']['resume_state']))
+        with suppress(ImportError, AttributeError):  # the option check has reported that there is no schema
+            self._given.keep_defaults(self._opt, self._state, is_script=True)
+        kept = {f'train.{key[1]}': self._opt['train'][key[1]] for key in self._given.kept if key[0] == 'train'}
+        self._options = read_run_options(self._opt, {**capabilities_of(self._opt).loop_options, **kept})
         return self._state
 
     def _build_tb_logger(self, build: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
@@ -203,9 +210,14 @@ class GuardedTraining:
                 return self._guards.save(epoch)
             if current_iter == -1 and self._position.current_iter >= self._options.total_iter:
                 self._guards.save_if_needed()  # so that the run can be extended
+                # The loop always ends with a validation. It is new only if a custom save changes the weights.
+                is_validated = self._validated_now == self._position.current_iter
+                self._has_final_scores = is_validated and is_known_code(type(self._guards.model).save)
         return save(epoch, current_iter)
 
     def _validate(self, dataloader: Any, current_iter: int, tb_logger: Any, save_img: bool = False) -> Any:
+        if self._has_final_scores and dataloader in self._val_loaders:
+            return None
         with self._reporting_stops():
             if dataloader in self._val_loaders:  # a model may validate its own loader in only one process
                 self._guards.agree_on_tensors()
@@ -215,6 +227,7 @@ class GuardedTraining:
                 )
         if dataloader in self._val_loaders[-1:]:
             self._guards.record_validation()
+            self._validated_now = self._position.current_iter
         return result
 
     @contextmanager

@@ -31,9 +31,8 @@ def types_in(opt: Mapping[str, Any]) -> list[str]:
 
 
 def read_run_options(opt: Mapping[str, Any], loop_options: Mapping[str, Any]) -> RunOptions:
-    """Return the options of the safeguards. Large offsets stop the run only if ``train.divergence`` is set."""
+    """Return the options of the safeguards."""
     train = {key.removeprefix('train.'): value for key, value in loop_options.items()}
-    train.setdefault('divergence', {'max_offset': None})
     train.update(
         total_iter=max(int(opt['train']['total_iter']), 1),
         warmup_iter=max(int(opt['train'].get('warmup_iter') or -1), -1),

@@ -39,6 +39,7 @@ def prepare(opt: dict[str, Any], given: GivenOptions, pairs: Pairs = 'known') ->
     See ``training_loop.train`` for the arguments and exceptions, and ``check_start`` for ``pairs``.
     """
     state = load_state(opt, given)
+    given.keep_defaults(opt, state)
     with naming_sections(given, 'val'):
         load_metrics(opt.get('val'))  # load them before training, because their weights may have to be downloaded
     training = Training(opt, given, state)

@@ -270,9 +270,9 @@ def _adapt(
     if names != after['names']:
         places = {name: index for index, name in enumerate(after['names'])}
         if added := sorted(places.keys() - names):
-            get_logger().warning(f'{len(added)} tensors start without a saved optimizer state, such as {added[0]}.')
+            get_logger().info(f'{len(added)} tensors start without a saved optimizer state, such as {added[0]}.')
         if removed := sorted({*names} - places.keys()):
-            get_logger().warning(f'{len(removed)} tensors are no longer in the optimizer, such as {removed[0]}.')
+            get_logger().info(f'{len(removed)} tensors are no longer in the optimizer, such as {removed[0]}.')
         moved = {old: places.get(name) for old, name in enumerate(names)}
         moments = {moved.get(key, key): value for key, value in moments.items() if moved.get(key, key) is not None}
     # A fused step would write outside moments of another shape.

@@ -164,8 +164,6 @@ def init_wandb_logger(opt: dict[str, Any]) -> None:
     import wandb
 
     options = opt['logger']['wandb']
-    if options.get('resume_id'):
-        get_root_logger().warning(f'Resume wandb logger with id={options["resume_id"]}.')
     try:
         run = wandb.init(
             id=options.get('resume_id'),

@@ -4,10 +4,12 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, Protocol, runtime_checkable
 
+import torch
 from torch import Tensor, nn
 from torch.optim import Optimizer
 
 from dlvr_plugin.options.error_context import Refuses
+from dlvr_plugin.options.yaml_reader import KeyPath
 
 LETTERS = ('g', 't', 'd')
 """The suffixes of network and optimizer attributes: generator, loss network and discriminator."""
@@ -53,8 +55,16 @@ class HasAverage(Protocol):
 class GivenOptions(Refuses, Protocol):
     """The user's original options, with methods for comparing them against the options saved in a training state.
 
-    Training states store ``values`` under the key ``options``.
+    Training states store ``values`` under the key ``options``, and ``defaults`` under its name.
     """
+
+    defaults: dict[str, Any]
+    """The defaults of the options that the user has not set."""
+    kept: dict[KeyPath, Any]
+    """The values among them that differ from the current defaults, by key."""
+
+    def keep_defaults(self, opt: dict[str, Any], state: Mapping[str, Any] | None) -> None:
+        """Record the defaults, and write those that have changed since the run of ``state`` started into ``opt``."""
 
     def changes_since(self, state: Mapping[str, Any]) -> list[str] | None:
         """List the options that changed since ``state`` was saved, or return None if it contains no options."""
@@ -68,6 +78,8 @@ class WatchesOffsets(Protocol):
 
     largest_offset: Tensor
     """The largest mean absolute offset in pixels, as a scalar, since the training loop last reset it to zero."""
+    offsets_by_device: dict[torch.device, Tensor] | None
+    """Replaces that buffer under DataParallel, whose replicas share this dict but get temporary copies of buffers."""
 
 
 def networks_of(model: Any, letters: str) -> dict[str, nn.Module]:

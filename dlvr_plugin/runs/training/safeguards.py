@@ -12,19 +12,24 @@ import torch
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import CheckpointError, DataError, DivergenceError, StopRequested
+from dlvr_plugin.core.known_code import is_known_code
+from dlvr_plugin.core.mistakes import is_allowed
 from dlvr_plugin.core.shared_generator import sharing
 from dlvr_plugin.core.workers import StopRequest
 from dlvr_plugin.options.given_options import changed_keys
 from dlvr_plugin.options.run_options import RunOptions
+from dlvr_plugin.options.yaml_reader import dotted
+from dlvr_plugin.runs.checks.verdicts import Mistake, reject_together
 from dlvr_plugin.runs.training.loaders import DataOrder, describe_loader_error, seed_batch
 from dlvr_plugin.runs.training.loss_log import log_learning_rates, loss_values
 from dlvr_plugin.runs.training.optimizer_states import describe_optimizers, name_tensors, plain, with_new_options
 from dlvr_plugin.runs.training.precision import OperatorWatch, Precision
 from dlvr_plugin.runs.training.processes import any_process, check_unused_parameters, gather
-from dlvr_plugin.runs.training.protocols import GivenOptions, HasPhases
+from dlvr_plugin.runs.training.protocols import GivenOptions, HasPhases, networks_of
 from dlvr_plugin.runs.training.resume import Position, compare_divisions
 from dlvr_plugin.runs.training.updates import BalanceMonitor, GuardedUpdates
 from dlvr_plugin.stored.states import upgrade_state
+from dlvr_plugin.weights.held_losses import log_kept
 from dlvr_plugin.weights.training_state import add_validation, remove_old_states, remove_state
 
 Data = TypeVar('Data')
@@ -67,6 +72,8 @@ class Safeguards:
         name_tensors(model, self._tensor_names)
         check_unused_parameters(model, position.current_iter, options.total_iter)
         self.resume_result = self._resume(state) if state else None
+        # Before the networks are compiled. Custom code may replace a NaN before it is used.
+        is_known = all(map(is_known_code, (type(model), *networks_of(model, 'gtd').values())))
         self.precision = Precision(
             model, amp=options.amp, channels_last=options.channels_last, compiled=options.networks_to_compile
         )
@@ -79,18 +86,24 @@ class Safeguards:
             model,
             accum_iter=options.accum_iter,
             max_norms={'g': options.grad_clip_g, 't': options.grad_clip_t},
-            max_offset=options.divergence.max_offset,
+            max_offset=None if is_allowed(model.opt, 'large_offsets') else options.divergence.max_offset,
             scalers=self.precision.scalers,
         )
-        if name := self.updates.tensors.corrupt_at_start:
-            kept = ' logger.keep_last removes none of them.' * bool(state and options.keep_last)
-            self.logger.warning(
-                f'{name} is NaN or infinite in the loaded checkpoint, and will be in all later ones. Start from one of '
-                f'the earlier checkpoints.{kept}'
-            )
+        name = self.updates.tensors.corrupt_at_start
+        reject_together(
+            model.opt, [Mistake('non_finite_weights', self._describe_corrupt(name, state), is_known)] if name else []
+        )
         self._keep_last = None if name and state else options.keep_last
         self.naming_operators = OperatorWatch(model).naming if model.opt.get('deterministic') else nullcontext
         model.run_state, self._saved_rates = self._run_state, self._rates()
+
+    def _describe_corrupt(self, name: str, state: dict[str, Any] | None) -> str:
+        if not state:
+            return f'{name} is NaN or infinite in the starting weights. Start from another checkpoint.'
+        return (
+            f'{name} is NaN or infinite in the checkpoint of iteration {state["iter"]}. Set path.resume_state to an '
+            'earlier state, and choose a new name.'
+        ) + ' logger.keep_last removes none of the earlier states.' * bool(self.options.keep_last)
 
     def _rates(self) -> Any:
         groups = (group for each in self.model.optimizers for group in each.param_groups)
@@ -100,6 +113,7 @@ class Safeguards:
         """Return the plugin-specific fields to save in a training state."""
         return {
             'options': self.given.values or None,
+            'defaults': self.given.defaults,
             'setups': self._setups,
             'tensor_names': name_tensors(self.model, self._tensor_names),  # the optimizers may have changed
             'seed': self.position.seed,
@@ -117,6 +131,8 @@ class Safeguards:
         for message in state.get('left_out', ()):
             self.logger.warning(message)
         self.logger.info(f'Resuming training from iteration {state["iter"]}.')
+        for key, value in self.given.kept.items():
+            log_kept(dotted(key[:-1]) or 'The run', str(key[-1]), value)
         changes = self.given.changes_since(state)
         if changes is None:
             self.logger.info(
@@ -127,8 +143,6 @@ class Safeguards:
         for line in filter(None, (*(changes or ()), layout)):
             self.logger.info(line)
         changed = None if changes is None else changed_keys(state, self.given.values)
-        if 'train.freeze_norm_g' in (changed or ()) and self.model.opt['train'].get('freeze_norm_g') is None:
-            self.logger.warning('Without train.freeze_norm_g, the normalization statistics change. Set it again.')
         state = with_new_options(
             self.model, state, warmup_iter=self.options.warmup_iter, total_iter=self.options.total_iter, changed=changed
         )

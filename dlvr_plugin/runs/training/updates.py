@@ -15,6 +15,7 @@ from torch.optim import Optimizer
 
 from dlvr_plugin.core.basicsr_api import from_basicsr, get_logger
 from dlvr_plugin.core.errors import DivergenceError
+from dlvr_plugin.core.mistakes import with_opt_out
 from dlvr_plugin.core.versions import GradScaler, clip_gradients, private, total_norm
 from dlvr_plugin.ops.deform_conv import LARGE_OFFSET, warn_of_large_offset
 from dlvr_plugin.runs.training.protocols import HasAverage, HasOwnLosses, WatchesOffsets, networks_of, optimizers_of
@@ -197,6 +198,7 @@ class GuardedUpdates:
         ]
         for dcn in dcns:
             dcn.register_buffer('largest_offset', torch.zeros((), device=self.model.device), persistent=False)
+            dcn.offsets_by_device = {} if isinstance(self.model.net_g, nn.DataParallel) else None
         return dcns
 
     def _remember_loss(self, criterion: nn.Module, inputs: Any, output: Any) -> None:
@@ -310,9 +312,12 @@ class GuardedUpdates:
         losses = torch.stack([*self._losses, *self._losses_of_model(), norm.new_zeros(())])
         problems = [~losses.isfinite().all(), ~norm.isfinite(), self.tensors.has_bad_statistics().to(norm.device)]
         if letter == 'g' and self._dcns:
-            self.offset = torch.stack([dcn.largest_offset for dcn in self._dcns]).max()
-            for dcn in self._dcns:
-                dcn.largest_offset.zero_()
+            largest = [
+                each for dcn in self._dcns for each in (dcn.largest_offset, *(dcn.offsets_by_device or {}).values())
+            ]
+            self.offset = torch.stack([each.to(norm.device) for each in largest]).max()
+            for each in largest:
+                each.zero_()
             problems.append(self.offset > LARGE_OFFSET)
             if self.max_offset is not None:
                 problems.append(~(self.offset <= self.max_offset))
@@ -331,10 +336,13 @@ class GuardedUpdates:
         if bad_loss or bad_gradient or bad_statistics:
             raise DivergenceError(self._describe(letter, bad_loss=bad_loss, bad_statistics=bad_statistics))
         if bad_offset:
-            raise DivergenceError(
-                f'the mean offset of a deformable convolution reached {self.offset:.0f} pixels, which exceeds '
-                f'train.divergence.max_offset ({self.max_offset:g})'
+            problem = (
+                f'the mean offset of a deformable convolution reached {self.offset:.0f} pixels'
+                if self.offset is not None and not self.offset <= (self.max_offset or 0)
+                else 'in another process, a deformable convolution reached a mean offset'
             )
+            problem += f', which exceeds train.divergence.max_offset ({self.max_offset:g}).'
+            raise DivergenceError(with_opt_out(problem, 'large_offsets').removesuffix('.'))
 
     def _describe(self, letter: str, *, bad_loss: bool, bad_statistics: bool) -> str:
         if bad_loss:

@@ -169,7 +169,7 @@ def pretrain(opt):
 
 
 REJECTED = {
-    'train.optim_g.type: Adam -> AdamW': lambda before, after: after['train']['optim_g'].update(type='AdamW'),
+    'train.optim_g.amsgrad: false -> true': lambda before, after: after['train']['optim_g'].update(amsgrad=True),
     'network_g.num_feat: 8 -> 16': lambda before, after: after['network_g'].update(num_feat=16),
     'model_type: EDVRModel -> DiscriminativeSpaceModel': lambda before, after: pretrain(before),
 }
@@ -205,10 +205,10 @@ def test_resuming_from_another_experiment_does_not_modify_its_files(opt, run, tm
     opt['train'].update(total_iter=TOTAL + 1)
     log = run(opt, '--auto_resume')
     assert f'Resuming training from iteration {TOTAL}.' in log
-    opt['train']['optim_t']['type'] = 'AdamW'
+    opt['train']['optim_t']['amsgrad'] = True
     opt['name'] = 'third'
     *_, message = run(opt, code=1)
-    assert 'train.optim_t.type: Adam -> AdamW' in message
+    assert 'train.optim_t.amsgrad: false -> true' in message
     assert str(state) in message
     assert not (tmp_path / 'root/experiments/third').exists()
     assert snapshot(tmp_path / 'root/experiments/tiny') == before
