@@ -7,7 +7,6 @@ Its name therefore does not depend on the position of a loss in a list.
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
-from dlvr_plugin.core.declarations import FREE
 from dlvr_plugin.core.registries import REGISTRIES, is_of_plugin
 from dlvr_plugin.core.typed_values import plain
 from dlvr_plugin.options.run import run_options
@@ -61,17 +60,17 @@ def _unset_in(schema: Section | Variants, values: Any, key: KeyPath, prefix: str
             return
         prefix, schema = f'{kind}.' if schema.key == 'type' else prefix, schema.sections[kind]
     has_preset = 'preset' in schema.options  # which replaces the declared defaults of the other options
-    for name, option in schema.options.items():
-        value, default = values.get(name), option.default
-        if option.on_resume == FREE:
+    for name in dict.fromkeys([*schema.options, *values]):
+        if (option := schema.find_in(values, name)) is None:
             continue
+        value, default = values.get(name), option.default
         if value is None and (name not in values or default is None or default is NOT_DECLARED):
             is_known = _is_plain(default) and (name == 'preset' or not has_preset)
-            yield _Unset((*key, name), prefix + name, plain(default) if is_known else NOT_DECLARED)
+            yield _Unset((*key, name), f'{prefix}{name}', plain(default) if is_known else NOT_DECLARED)
         if option.entries is not None and isinstance(value, list):
             for index, entry in enumerate(value):
                 yield from _unset_in(option.entries(), entry, (*key, name, index), '')
-        elif option.section is not None and not has_preset:
+        elif option.section is not None and not has_preset and (value or key == ('train',)):  # others may be off
             yield from _unset_in(option.section, value or {}, (*key, name), f'{prefix}{name}.')
 
 

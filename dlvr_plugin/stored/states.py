@@ -14,21 +14,15 @@ UNKNOWN_SETTINGS = (
 
 _DEFAULTS = {'random_shift': 0, 'flips': False}
 _NUM_LAYERS = 4
-_DEFAULTS_UP_TO_0_11: tuple[tuple[str, Any, Callable[[Mapping[str, Any], bool], bool]], ...] = (
-    (
-        'train.divergence.max_offset',
-        None,
-        lambda options, is_script: is_script and not (options.get('train') or {}).get('divergence'),
-    ),
-    (
-        'realistic.last',
-        {},  # ~ selected the preset's stage
-        lambda options, is_script: any(
-            each.get('type') == 'realistic' and each.get('last', {}) is None for each in _sections_in(options)
-        ),
-    ),
-)
-"""The name and the value of each default that has changed since, and whether it applied to a run's options."""
+_UNCROPPED_METRICS = ('lpips', 'tlp', 'tof', 'warping_error', 'flicker', 'dists', 'vmaf')
+_DEFAULTS_UP_TO_0_11: dict[str, tuple[Any, Callable[[Mapping[str, Any]], Any]]] = {
+    'realistic.last': ({}, lambda section: section.get('last', {}) is None),  # ~ selected the preset's stage
+    **{
+        f'calculate_{name}.crop': ('none', lambda section: section.get('crop_border') and 'crop' not in section)
+        for name in _UNCROPPED_METRICS
+    },
+}
+"""The value of each default that has changed since, and a test for the sections of its type that it has affected."""
 
 
 def upgrade_state(state: Mapping[str, Any]) -> dict[str, Any]:
@@ -46,7 +40,14 @@ def upgrade_defaults(state: Mapping[str, Any], *, is_script: bool = False) -> di
     if 'defaults' in state:
         return dict(state['defaults'])
     options = found if isinstance(found := state.get('options'), Mapping) else {}
-    return {name: value for name, value, applies in _DEFAULTS_UP_TO_0_11 if applies(options, is_script)}
+    defaults = {
+        name: value
+        for name, (value, is_affected) in _DEFAULTS_UP_TO_0_11.items()
+        if any(each.get('type') == name.partition('.')[0] and is_affected(each) for each in _sections_in(options))
+    }
+    if is_script and not (options.get('train') or {}).get('divergence'):
+        defaults['train.divergence.max_offset'] = None
+    return defaults
 
 
 def upgrade_setups(

@@ -153,7 +153,7 @@ def test_moments_stay_with_their_tensors_if_the_frozen_layers_change(entry_point
     assert [moments[index]['step'] for index in range(0, len(moments), 2)] == steps
     go_back_to(Path(), 'tiny', 2)
     assert extend(entry_point, opt, without=['setups']) == 1
-    assert 'train.freeze_g has changed' in host_log[-1]
+    assert all(each in host_log[-1] for each in ('train.freeze_g', 'has changed'))
 
 
 def test_second_run_has_its_own_log_and_the_edited_code(entry_point, opt):

@@ -45,6 +45,7 @@ def run_test(root, *datasets, name='net', scale=2, **val):
         },
         'network_g': {'type': 'SRVGGNetCompact', 'num_feat': 4, 'num_conv': 1, 'upscale': scale},
         'path': {},
+        'allow': ['random_weights'],
         'val': {'save_img': True, 'metrics': metrics if 'dataroot_gt' in datasets[0] else None, **val},
     }
     assert main(['test', '-opt', str(write_options(opt, root / 'test.yml'))]) == 0

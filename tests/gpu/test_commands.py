@@ -26,6 +26,14 @@ python = conftest.python  # a fixture
 LEARNED = 'options/train/BasicVSR/train_BasicVSR_REDS_LearnedLoss.yml'
 PAPER = 'options/train/EDVR/train_EDVR_M_x4_SR_REDS4_DiscriminativeSpace.yml'
 ENTRY_POINTS = ['basicsr.train', 'dlvr_plugin.train']
+DIVERGE_ON_SECOND_GPU = """
+import runpy, torch
+def diverge(layer, inputs, output):
+    is_offset = isinstance(layer, torch.nn.Conv2d) and layer.out_channels == 54
+    return output + 500 if is_offset and output.device.index == 1 else output
+torch.nn.modules.module.register_module_forward_hook(diverge)
+runpy.run_module('basicsr.train', run_name='__main__')
+"""
 
 
 @pytest.fixture
@@ -104,6 +112,15 @@ def test_data_parallel_restores_on_all_gpus_while_only_t_is_trained(on, tiny):
     code += 'register_module_forward_pre_hook(lambda net, x: print("G on", x[0].device) if type(net) is EDVR else None)'
     flags = ['-opt', tiny, '--force_yml', 'train:total_iter=1']
     assert 'G on cuda:1' in on(2, '-c', f'{code}; runpy.run_module("basicsr.train", run_name="__main__")', *flags)
+
+
+def test_offsets_of_the_second_replica_stop_the_run(on, tiny):
+    assert 'reached 500 pixels' in on(2, '-c', DIVERGE_ON_SECOND_GPU, '-opt', tiny, code=1)
+
+
+def test_synchronized_norm_requires_a_launcher(on, tiny):
+    tiny.write_text(tiny.read_text().replace('network_t:\n', 'network_t:\n  norm: sync\n'))
+    assert '--launcher pytorch' in on(2, '-m', 'basicsr.train', '-opt', tiny, code=1)
 
 
 @pytest.mark.parametrize('flags', ['', '--devices cuda:0,cuda:1 --segment 12 --tile 64 --tile-overlap 8'])

@@ -63,7 +63,7 @@ def own_clips(clip_root, kind, **changes):
     opt = read_options(REPOSITORY / 'options' / TESTS[kind])
     roots = {'dataroot_gt': str(clip_root / 'GT'), 'dataroot_lq': str(clip_root / 'X4')}
     opt['datasets'] = {'test': {'name': 'mine', 'type': 'ClipTestDataset', **roots, 'num_frame': NUM_FRAME[kind]}}
-    opt['path'] = {}
+    opt.update(path={}, allow=['random_weights'])
     opt['network_g'].pop('spynet_path', None)
     opt['val'] = {'save_img': True, 'suffix': None, 'metrics': {'psnr': {'type': 'calculate_psnr', 'crop_border': 0}}}
     for key, value in changes.items():

@@ -84,6 +84,15 @@ def test_earlier_state_keeps_the_last_stage_and_the_offset_limit(clip_root, is_s
     assert opt['train'].get('divergence') == ({'max_offset': None} if is_script else None)
 
 
+@pytest.mark.parametrize('name', ['lpips', 'tlp', 'tof', 'warping_error', 'flicker'])
+def test_earlier_state_keeps_its_uncropped_metrics(opt, name):
+    opt['val'] = {'metrics': {'score': (metric := {'type': f'calculate_{name}', 'crop_border': 4})}}
+    saved = upgrade_defaults({'options': opt})
+    assert defaults_of(opt, saved)[f'calculate_{name}.crop'] == saved[f'calculate_{name}.crop'] == 'none'
+    restore_defaults(opt, {f'calculate_{name}.crop': 'other'})
+    assert metric['crop'] == 'other'
+
+
 @pytest.mark.parametrize(
     ('before', 'after'),
     [
