@@ -16,6 +16,7 @@ _DEFAULTS = {'random_shift': 0, 'flips': False}
 _NUM_LAYERS = 4
 _UNCROPPED_METRICS = ('lpips', 'tlp', 'tof', 'warping_error', 'flicker', 'dists', 'vmaf')
 _DEFAULTS_UP_TO_0_11: dict[str, tuple[Any, Callable[[Mapping[str, Any]], Any]]] = {
+    'ClipDataset.skip_restored': (False, lambda section: 'skip_restored' not in section),
     'realistic.last': ({}, lambda section: section.get('last', {}) is None),  # ~ selected the preset's stage
     **{
         f'calculate_{name}.crop': ('none', lambda section: section.get('crop_border') and 'crop' not in section)

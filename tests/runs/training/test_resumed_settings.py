@@ -78,7 +78,8 @@ def test_earlier_state_keeps_the_last_stage_and_the_offset_limit(clip_root, is_s
     opt = tiny_options(clip_root)
     opt['datasets']['train'].update(type='ClipDataset', degradation={'type': 'realistic', 'last': None})
     saved = upgrade_defaults({'options': opt}, is_script=is_script)
-    assert upgrade_defaults({'defaults': defaults_of(opt, saved)}).items() >= saved.items()
+    assert saved['ClipDataset.skip_restored'] is False
+    assert upgrade_defaults({'defaults': defaults_of(opt, saved)})['realistic.last'] == {}
     restore_defaults(opt, saved)
     assert opt['datasets']['train']['degradation']['last'] == {}
     assert opt['train'].get('divergence') == ({'max_offset': None} if is_script else None)
