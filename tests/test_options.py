@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from dlvr_plugin import train as train_command
-from dlvr_plugin.runs.checks.loss_options import find_drowned_losses, find_wrong_weights
+from dlvr_plugin.runs.checks.loss_options import find_certain_conflicts, find_doubtful_conflicts
 from dlvr_plugin.weights.model_zoo import MODELS
 from tests import option_workspace
 from tests.conftest import make_clip
@@ -182,7 +182,7 @@ def test_index_has_a_status_and_a_purpose_for_every_option_file():
 
 def test_no_option_file_has_an_ineffective_option():
     files = {path.name: read_options(path) for path in OPTIONS.rglob('*.yml') if 'sweep' not in path.parts}
-    found = {name: [*find_drowned_losses(opt), *find_wrong_weights(opt)] for name, opt in files.items()}
+    found = {name: [*find_doubtful_conflicts(opt), *find_certain_conflicts(opt)] for name, opt in files.items()}
     assert {name: problems for name, problems in found.items() if problems} == {}
     for name, train in ((name, opt['train']) for name, opt in files.items() if 'train' in opt):
         steps = train['total_iter'] - train.get('init_t_iters', 0)

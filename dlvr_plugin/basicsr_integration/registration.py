@@ -113,7 +113,7 @@ def _loss_classes() -> list[type]:
 
 def _register_in_renamed_fork(package: str) -> None:
     """Register the losses and make the fork's models save T, without importing ``basicsr``, which may be missing."""
-    from dlvr_plugin.basicsr_integration.patches import loss_states, unused_losses
+    from dlvr_plugin.basicsr_integration.patches import loss_states, loss_warnings, unused_losses
     from dlvr_plugin.core.errors import InvalidValueError
     from dlvr_plugin.losses.loss_lookup import use_registry
 
@@ -135,6 +135,7 @@ def _register_in_renamed_fork(package: str) -> None:
                 f'dlvr_plugin: {name} from {own.__module__} overrides the plugin class with the same name.'
             )
     use_registry(registry)
+    loss_warnings.check_options_of(models[0])
     unused_losses.install(models[0])
     for model in models:  # also the subclasses, which may save and resume without calling their base class
         loss_states.install(model)

@@ -78,8 +78,12 @@ def check_type(value: Any, annotation: Any, *, is_converted: bool = True) -> Any
     """
     from pydantic import ValidationError  # slow to import, and not needed for --help
 
-    problems: list[Any] = [{'type': 'out_of_range', 'loc': ()}]
-    if not (_is_number(value) and is_too_large(value)):
+    # pydantic accepts infinity, also in a list.
+    entries = {(index,): each for index, each in enumerate(value)} if isinstance(value, (list, tuple)) else {(): value}
+    too_large = (place for place, each in entries.items() if _is_number(each) and is_too_large(each))
+    problems: list[Any] = [{'type': 'out_of_range', 'loc': place} for place in too_large]
+    if not problems:
+        problems = [{'type': 'out_of_range', 'loc': ()}]
         try:
             found = _adapter(annotation).validate_python(value)
             if isinstance(found, bool) == isinstance(value, bool):  # pydantic accepts 1 for Literal[True]

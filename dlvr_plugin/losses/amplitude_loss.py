@@ -8,6 +8,7 @@ from torch import Tensor, nn
 
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.losses.targets import target_of
 from dlvr_plugin.method._runtime.calls import note_call
 
 _PATCH = 32  # patch size in pixels; patches overlap by half
@@ -56,6 +57,7 @@ class AmplitudeLoss(nn.Module):
             InvalidValueError: If the frames are smaller than 32x32 pixels.
         """
         note_call(self)
+        gt = target_of('AmplitudeLoss', output, gt)
         height, width = gt.shape[-2:]
         if min(height, width) < _PATCH:
             raise InvalidValueError(

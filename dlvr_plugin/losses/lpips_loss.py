@@ -7,6 +7,7 @@ from torch import Tensor, nn
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import LpipsNet
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, check_arguments
+from dlvr_plugin.losses.targets import target_of
 from dlvr_plugin.method._runtime.calls import note_call
 from dlvr_plugin.method.recipes.random_shift import shift_at_random
 
@@ -67,6 +68,7 @@ class LPIPSLoss(nn.Module):
             The tuple ``(loss, None)``. BasicSR expects a style loss as the second item, and this loss has none.
         """
         note_call(self)
+        gt = target_of('LPIPSLoss', output, gt)
         frames = [clip.reshape(-1, *clip.shape[-3:]) for clip in (output, gt)]  # (B, T, C, H, W) -> (B*T, C, H, W)
         distances: Any = self.model(*shift_at_random(frames, self.random_shift), normalize=True)
         return self.loss_weight * distances.mean(), None

@@ -8,6 +8,7 @@ from torch import Tensor, nn
 
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.losses.targets import target_of
 from dlvr_plugin.method._runtime.calls import note_call
 from dlvr_plugin.method.paper.huber import Delta, huber
 from dlvr_plugin.ops.flow import estimate_flow, warp
@@ -53,6 +54,7 @@ class WarpingLoss(nn.Module):
             InvalidValueError: If the input is not a clip of at least two frames.
         """
         note_call(self)
+        gt = target_of('WarpingLoss', output, gt)
         if gt.dim() != 5 or gt.shape[1] < 2:
             raise InvalidValueError(
                 f'WarpingLoss requires clips (B, T, C, H, W) of at least two frames, got {tuple(gt.shape)}. '

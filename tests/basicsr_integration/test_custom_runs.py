@@ -106,10 +106,9 @@ def test_exactly_the_logged_tensors_change_and_resuming_is_exact(
 
 
 @pytest.mark.parametrize('option', [None, False])
-def test_updating_pretrained_statistics_causes_a_warning_unless_confirmed(entry_point, opt, host_log, option):
+def test_pretrained_statistics_are_kept_by_default(entry_point, opt, option):
     opt['network_g']['kinds'], opt['train']['freeze_norm_g'] = ['batch'], option
-    assert 'body.0.running_mean' in changed_by(entry_point, opt)
-    assert sum('Set train.freeze_norm_g' in line for line in host_log) == (option is None)
+    assert ('body.0.running_mean' in changed_by(entry_point, opt)) == (option is False)
 
 
 @pytest.mark.parametrize('model', ['SimilarName', 'OwnFreezing'])
@@ -196,7 +195,9 @@ def reds(opt):
 
 
 def test_script_diagnoses_a_dataset_and_closes_it_after_the_failure(pipeline, reds, host_log):
+    reds['allow'] = ['missing_data', 'test_clips_in_training']
     with pytest.raises(ValueError, match='requires the option use_hflip') as held:
+    reds['model_type'] = 'OwnSchedule'  # with a stock model, the option check stops the run earlier
         pipeline(reds)
     assert all(any(text in line for line in host_log) for text in ('Use type: ClipDataset', 'does not hold out'))
     with lmdb.open('GT.lmdb', readonly=True, lock=False) as environment:
@@ -206,7 +207,7 @@ def test_script_diagnoses_a_dataset_and_closes_it_after_the_failure(pipeline, re
 @pytest.mark.parametrize(
     ('override', 'code', 'text'),
     [
-        ('train:ema_decay=0.99', 0, '98% of the EMA'),
+        ('train:ema_decay=0.99', 0, 'the decay rises'),
         ('train:warmup_iter=20', 0, 'over half of the 2'),
         ('train:freeze_g=true', 1, 'all_but_reconstruction'),
         ('datasets:train:prefetch_mode=cuda', 0, 'Ignoring datasets.train.prefetch_mode'),

@@ -181,15 +181,15 @@ def test_sliding_window_frame_indices_match_basicsr(padding):
 
 
 @pytest.mark.slow
-def test_fork_without_registries_warns_of_drowned_losses_and_ignored_options(old_fork, python):
+def test_fork_without_registries_finds_outweighed_losses_and_ignored_options(old_fork, python):
     (old_fork / '__init__.py').touch()
     (old_fork / 'models').mkdir()
     (old_fork / 'models/base_model.py').write_text('class BaseModel:\n    def __init__(self, opt): self.opt = opt')
     train = {'pixel_opt': {'type': 'PSNRLoss'}, 'perceptual_opt': {'type': 'LearnedPerceptualLoss'}}
     train['freeze_g'] = ['intro']
-    code = f'import basicsr.losses, basicsr.models.base_model as m; m.BaseModel(dict(is_train=True, train={train}))'
-    assert 'train.pixel_opt.type is PSNRLoss' in (output := python('-c', code, path=[old_fork.parent]))
-    assert 'train.freeze_g has no effect' in output
+    code = f'import basicsr.losses, basicsr.models.base_model as m; m.BaseModel(dict(is_train=True, train={train}'
+    for allow, text in (([], 'pixel_opt.type is PSNRLoss'), (['outweighed_loss'], 'train.freeze_g has no effect')):
+        assert text in python('-c', f'{code}, allow={allow}))', path=[old_fork.parent], code=1)
 
 
 @pytest.mark.slow

@@ -68,6 +68,9 @@ def test_documented_steps_train_and_resume_a_nested_t(fork, tmp_path, python):
     assert 'Resuming' in output
     assert output.count(' is not used: ') == output.count('train.extra_opt (AmplitudeLoss) is not used') == 1
     assert 'LPIPSLoss from lbasicsr' in output
+    losses[0]['reduction'] = 'sum'
+    file = write_options(opt, tmp_path / 'run.yml')
+    assert 'allow: [outweighed_loss]' in python(fork / 'train.py', '-opt', file, path=[tmp_path], warm=False, code=1)
 
 
 @pytest.mark.parametrize('package', ['no_such_fork', 'json'])

@@ -11,7 +11,7 @@ from basicsr.data import build_dataset
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.runs.checks.loss_options import find_wrong_weights
+from dlvr_plugin.runs.checks.loss_options import find_certain_conflicts
 from dlvr_plugin.runs.evaluation.measuring import load_metrics
 from dlvr_plugin.runs.training.progress import init_wandb_logger
 from tests.helpers import REPOSITORY, read_options, tiny_options, write_options
@@ -67,7 +67,7 @@ def test_psnr_loss_drowns_the_learned_loss_unless_the_weights_compensate(pixel, 
         'pixel_opt': {'type': 'PSNRLoss', 'loss_weight': pixel, 'reduction': 'mean'},
         'perceptual_opt': {'type': 'LearnedPerceptualLoss', 'loss_weight': learned},
     }
-    assert [each.key for each in find_wrong_weights({'train': train})] == [('train', 'pixel_opt', 'type')] * count
+    assert [each.key for each in find_certain_conflicts({'train': train})] == [('train', 'pixel_opt', 'type')] * count
 
 
 def test_unavailable_metric_is_skipped_only_if_allowed_and_not_needed(tmp_path, monkeypatch, host_log):

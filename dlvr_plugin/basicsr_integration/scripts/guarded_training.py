@@ -111,8 +111,12 @@ class GuardedTraining:
 
     def _build_tb_logger(self, build: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         self._tb_logger = build(*args, **kwargs)
-        self._resources.callback(getattr(self._tb_logger, 'close', lambda: None))
+        self._resources.callback(self._close_tb_logger)
         return self._tb_logger
+
+    def _close_tb_logger(self) -> None:
+        with suppress(OSError):  # on a full disk, this repeats the error that has ended the run
+            getattr(self._tb_logger, 'close', lambda: None)()
 
     def build_dataloader(
         self, build: Callable[..., Any], dataset: Any, options: Any, /, *args: Any, **kwargs: Any

@@ -63,15 +63,16 @@ from dlvr_plugin.data.clip_test_dataset import disable_clip_caches
 from dlvr_plugin.options.arguments import check_launcher
 from dlvr_plugin.options.capabilities import Capabilities, capabilities_of, decide_capabilities
 from dlvr_plugin.options.locations import find_existing_lmdbs, resolve_output_paths
+from dlvr_plugin.runs.checks.loss_inputs import fit_loss_inputs
 from dlvr_plugin.runs.checks.loss_use import find_loss_sections
 from dlvr_plugin.runs.checks.script_checks import explaining_loss_options
 from dlvr_plugin.runs.checks.stages import (
     Pairs,
     build_explained_dataset,
+    check_conflicts,
     check_start,
     check_training_file,
     reject_misplaced_losses,
-    warn_of_drowned_losses,
     warn_of_wrong_arguments,
 )
 from dlvr_plugin.runs.evaluation.measuring import load_metrics
@@ -214,7 +215,7 @@ def _build_plain_model(build: Callable[..., Any], opt: dict[str, Any]) -> Any:
     log_skipped()
     warn_of_wrong_arguments(opt)
     if opt['is_train']:
-        warn_of_drowned_losses(opt)
+        check_conflicts(opt)
         if not capabilities_of(opt).uses_plugin:
             get_logger().info('dlvr_plugin: this option file does not use the plugin, so the safeguards are off.')
     sections = find_loss_sections(opt) if opt['is_train'] else []
@@ -222,6 +223,7 @@ def _build_plain_model(build: Callable[..., Any], opt: dict[str, Any]) -> Any:
         model = build(opt)
     loss_states.install(type(model))  # in case the model overrides saving or resuming
     finish_freezing(model)
+    fit_loss_inputs(model)
     has_t = opt['is_train'] and (hasattr(model, 'perceptual_calls') or learned_losses_of(model))
     if has_t or any(each.is_of_plugin for each in sections):
         unused_losses.watch_losses(model, sections)

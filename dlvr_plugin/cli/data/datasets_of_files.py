@@ -12,7 +12,14 @@ from dlvr_plugin.runs.checks.option_values import check_types, is_training, refu
 
 
 def read_datasets(path: Path, imports: Sequence[str] = ()) -> Iterator[tuple[str, int, dict[str, Any]]]:
-    """Yield the phase, scale and options of each dataset in an option file, parsed the same way as for training.
+    """Yield the phase, scale and options of each dataset in an option file, parsed the same way as for training."""
+    opt = read_data_options(path, imports)
+    for phase, dataset in opt['datasets'].items():
+        yield phase, opt.get('scale', 1), dataset
+
+
+def read_data_options(path: Path, imports: Sequence[str] = ()) -> dict[str, Any]:
+    """Return the options of a file, with validated dataset sections.
 
     Missing keys, and problems in other sections of the file, are ignored.
 
@@ -29,5 +36,4 @@ def read_datasets(path: Path, imports: Sequence[str] = ()) -> Iterator[tuple[str
         raise DataError(f'{path} is not an option file, because it has no datasets section.')
     opt, problems = check_types(document.value, is_train=is_training(document.value))
     refuse(document, [each for each in problems if each.key[0] in ('datasets', 'scale') and not each.is_missing])
-    for phase, dataset in opt['datasets'].items():
-        yield phase, opt.get('scale', 1), dataset
+    return {**opt, 'is_train': is_training(document.value)}

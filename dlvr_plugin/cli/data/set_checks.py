@@ -8,7 +8,7 @@ from typing import Any
 
 from torch.utils.data import Dataset
 
-from dlvr_plugin.cli.data.datasets_of_files import read_datasets
+from dlvr_plugin.cli.data.datasets_of_files import read_data_options
 from dlvr_plugin.core.errors import DataError, UserError
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.workers import load_items
@@ -25,16 +25,19 @@ from dlvr_plugin.data.preparation.integrity import (
     check_store,
     check_training_frames,
 )
-from dlvr_plugin.runs.checks.dataset_layout import build_checked_dataset
+from dlvr_plugin.runs.checks.dataset_layout import BUILD_ERRORS, build_checked_dataset
 from dlvr_plugin.runs.checks.sample_errors import name_sample, read_sample
 
 IMAGE_DATASETS = ('PairedImageDataset', 'RealESRGANPairedDataset', 'SingleImageDataset')
+_VIDEO_DATASETS = ('REDS', 'Vimeo90K', 'VideoTest', 'VideoRecurrentTest')  # the starts of BasicSR's class names
 
 
-def check_image_set(where: str, options: Mapping[str, Any], *, num_workers: int = 0) -> tuple[int, list[Finding]]:
+def check_image_set(
+    where: str, options: Mapping[str, Any], opt: Mapping[str, Any], *, num_workers: int = 0
+) -> tuple[int, list[Finding]]:
     """Try to load every sample of an image dataset, and return the number of samples and the errors found."""
     try:
-        dataset = build_checked_dataset(copy.deepcopy(dict(options)))
+        dataset = build_checked_dataset(copy.deepcopy(dict(options)), opt)
     except KeyError as error:
         return 0, [Finding('error', where, f'the required option {error} is missing')]
     except (UserError, OSError, ValueError, AssertionError) as error:
@@ -107,7 +110,10 @@ class SetChecks:
 
     def check_options(self, path: Path, imports: Sequence[str] = ()) -> None:
         """Validate all datasets listed in an option file."""
-        for phase, scale, dataset in read_datasets(path, imports):
+        opt = read_data_options(path, imports)
+        for phase, dataset in opt['datasets'].items():
+            scale = opt.get('scale', 1)
+            where, options = f'datasets.{phase}', {**dataset, 'phase': phase.split('_')[0], 'scale': scale}
             roots = {key: list_roots(dataset.get(key)) for key in ('dataroot_gt', 'dataroot_lq')}
             missing = [(key, root) for key, each in roots.items() for root in each if not root.exists()]
             for key, root in missing:
@@ -116,8 +122,7 @@ class SetChecks:
                 continue
             gt_roots, lq_roots = roots.values()
             if str(dataset.get('type')).removesuffix('_basicsr') in IMAGE_DATASETS:
-                where, options = f'datasets.{phase}', {**dataset, 'phase': phase.split('_')[0], 'scale': scale}
-                self.image_sets[where], findings = check_image_set(where, options, num_workers=self.num_workers)
+                self.image_sets[where], findings = check_image_set(where, options, opt, num_workers=self.num_workers)
                 self.findings += findings
             elif dataset.get('type') == ClipTestDataset.__name__:
                 self._check_test_set(phase, scale, dataset, gt_roots + lq_roots)
@@ -125,8 +130,20 @@ class SetChecks:
                 meta_info = Path(dataset['meta_info_file']) if dataset.get('meta_info_file') else None
                 self.check_set(gt_roots[0], lq_roots, scale, meta_info)
                 self.findings += check_use(phase, dataset, self.check_once(gt_roots[0]).store)
+            if str(dataset.get('type')).startswith(_VIDEO_DATASETS):
+                self._check_like_a_run(where, options, opt)
             if gt_roots and phase == 'train':
                 self.check_for_training(gt_roots[0])
+
+    def _check_like_a_run(self, where: str, options: Mapping[str, Any], opt: Mapping[str, Any]) -> None:
+        """Report what would stop a run, unless an error is already known, which it would usually repeat."""
+        if all(finding.level != 'error' for finding in self.findings):
+            try:
+                build_checked_dataset(copy.deepcopy(dict(options)), opt)
+            except UserError as error:
+                self.findings.append(Finding('error', where, str(error)))
+            except BUILD_ERRORS as error:  # such as a missing key, which dlvr options check reports
+                self.findings.append(Finding('note', where, f'BasicSR cannot build this dataset: {error!r}'))
 
     def _check_test_set(self, phase: str, scale: int, dataset: dict[str, Any], roots: list[Path]) -> None:
         """Validate a ``ClipTestDataset`` configuration and its frames. Frames in video files are not checked."""

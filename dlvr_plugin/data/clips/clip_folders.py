@@ -26,8 +26,8 @@ _INSIDE_TOKEN = re.compile(r'\d\d|[^\W\d_]{2}')  # two digits or two letters, so
 _SYSTEM_FOLDERS = ('$RECYCLE.BIN', '@eaDir', 'lost+found', 'System Volume Information')  # hidden by file managers
 _PREPARATION_PAGES = {
     **dict.fromkeys(('REDS', 'REDS4', 'DVD'), 'docs/train.md'),
-    'DF2K': 'docs/training_reference.md',
-    'Vid4': 'docs/pretrained.md',
+    'DF2K': 'docs/train.md',
+    'Vid4': 'docs/models.md',
     'demo_video': 'docs/tutorial.md',
 }
 _MIN_SEQUENCE = 24  # this many consecutively numbered images count as frames even if there are also videos

@@ -23,18 +23,18 @@ _STOCK_MODELS = (
 _STOCK_SLOTS = ('pixel_opt', 'perceptual_opt', 'ldl_opt', 'warp_opt', 'pingpong_opt')
 
 
-def warn_of_drowned_losses(opt: Mapping[str, Any]) -> None:
+def check_conflicts(opt: Mapping[str, Any]) -> None:
     """Raise InvalidValueError for options that are certain to conflict, and log a warning for the doubtful ones."""
     setup = _setup_of(opt)
     enforce(setup, find_conflicts(setup), uses_plugin=capabilities_of(opt).uses_plugin)
 
 
-def find_drowned_losses(opt: Mapping[str, Any]) -> Iterator[Problem]:
+def find_doubtful_conflicts(opt: Mapping[str, Any]) -> Iterator[Problem]:
     """Yield a warning for each option that may make training or a loss ineffective."""
     return (each for each in find_conflicts(_setup_of(opt)) if each.is_harmless)
 
 
-def find_wrong_weights(opt: Mapping[str, Any]) -> Iterator[Problem]:
+def find_certain_conflicts(opt: Mapping[str, Any]) -> Iterator[Problem]:
     """Yield an error for each option that is certain to conflict with another one."""
     return (each for each in find_conflicts(_setup_of(opt)) if not each.is_harmless)
 

@@ -16,7 +16,8 @@ from dlvr_plugin.options.registered import is_of_basicsr
 from dlvr_plugin.options.run import run_options
 from dlvr_plugin.options.run_options import DivergenceOptions
 from dlvr_plugin.options.yaml_reader import Document, KeyPath, OptionsError, Problem, dotted, format_report, value_at
-from dlvr_plugin.runs.checks.loss_options import find_drowned_losses, find_loop_arguments, find_wrong_weights
+from dlvr_plugin.runs.checks.loss_options import find_certain_conflicts, find_doubtful_conflicts, find_loop_arguments
+from dlvr_plugin.runs.checks.val_options import find_switched_off
 
 _MAX_WORKERS_PER_CORE = 4
 _MAX_BLOCKS, _MAX_CHANNELS = 10**4, 10**6  # per network
@@ -36,7 +37,7 @@ def find_problems(
     if all(each.check for each in problems):  # the types are valid, and a run may continue with unknown keys
         problems += [Problem(key, message) for key, message in _find_wrong_numbers(checked, num_gpu)]
         problems += [Problem(key, message, check='ignored_options') for key, message in _find_ignored(checked)]
-        problems += [*find_loop_arguments(checked), *find_wrong_weights(checked)]
+        problems += [*find_loop_arguments(checked), *find_certain_conflicts(checked), *find_switched_off(checked)]
     return checked, [_with_opt_out(each) for each in problems if not (each.check and is_allowed(opt, each.check))]
 
 
@@ -188,7 +189,7 @@ def find_warnings(document: Document, *, is_train: bool) -> list[str]:
     """Return a warning for each key and each loss in the option file that has no effect."""
     found: list[Problem] = []
     checked = run_options(is_train).check(document.value, (), found)
-    found += find_drowned_losses(checked)
+    found += find_doubtful_conflicts(checked)
     return _report(document, [each for each in found if each.is_harmless])
 
 

@@ -2,8 +2,8 @@
 
 1. Options, when the file has been read. The ``dlvr`` commands call ``check_options`` and ``find_warnings``
    (``option_values``, ``loss_options``). BasicSR's training script calls ``check_training_file`` (``script_checks``).
-   If a file uses the plugin, BasicSR's unmodified scripts also log the errors of ``option_values`` as warnings, through
-   ``TolerantOptions`` in ``basicsr_integration.scripts.command_line``.
+   If a file uses the plugin, BasicSR's unmodified scripts also stop at the errors of ``option_values``, unless custom
+   code reads the option (``basicsr_integration.scripts.option_check``).
 2. Data, when a dataset is built. The ``dlvr`` commands call ``build_checked_dataset`` (``dataset_layout``,
    ``sample_errors``), and BasicSR's scripts call ``build_explained_dataset`` (``script_datasets``).
 3. Weights, when the model has been built. ``check_start`` reports a checkpoint that fits only in part
@@ -32,10 +32,11 @@ from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.wrappers import wrap
 from dlvr_plugin.options.capabilities import capabilities_of
-from dlvr_plugin.runs.checks.batch_fit import report_broadcasts, trusted_spec
+from dlvr_plugin.runs.checks.batch_fit import trusted_spec
 from dlvr_plugin.runs.checks.dataset_layout import build_checked_dataset
 from dlvr_plugin.runs.checks.loaded_tensors import describe_partial_loads, find_wrong_test_weights, partial_loads
-from dlvr_plugin.runs.checks.loss_options import warn_of_drowned_losses
+from dlvr_plugin.runs.checks.loss_inputs import report_broadcasts
+from dlvr_plugin.runs.checks.loss_options import check_conflicts
 from dlvr_plugin.runs.checks.loss_use import LossUse
 from dlvr_plugin.runs.checks.option_values import check_options, find_warnings
 from dlvr_plugin.runs.checks.pairs import training_pairs, validation_pairs
@@ -63,7 +64,7 @@ __all__ = [  # noqa: RUF022  in the order of the stages
     'build_checked_dataset',
     'build_explained_dataset',
     'warn_of_wrong_arguments',
-    'warn_of_drowned_losses',
+    'check_conflicts',
     'reject_misplaced_losses',
     'check_start',
     'Pairs',
@@ -127,8 +128,8 @@ def check_start(
 ) -> None:
     """Check a newly built model against its checkpoint and data, log the warnings, and watch its first steps.
 
-    The warnings are also stored in ``model.start_warnings``, and a loss that broadcasts over a ground-truth window in
-    ``model.start_conflicts``. ``model.explaining_validation(loader)`` explains the errors of the plugin's loop.
+    The warnings are also stored in ``model.start_warnings``. ``model.explaining_validation(loader)`` explains the
+    errors of the plugin's loop.
 
     Args:
         model: A BasicSR model.
@@ -144,7 +145,7 @@ def check_start(
         UserError: If the weights or the restored frame are wrong, or the first validation frame or the trial step
             fails. With known code, all processes must therefore call this function.
     """
-    model.start_warnings, model.start_conflicts = [], []
+    model.start_warnings = []
     # A user's script or model may load weights, convert the frames or call the networks in any way.
     is_known = capabilities_of(model.opt).has_safeguards and is_known_code(model)
     with naming():
@@ -177,14 +178,14 @@ def _check_weights(model: Any, *, is_known: bool) -> None:
 
 
 def _check_first_step(model: Any, trial_step: Callable[[], object] | None) -> None:
-    warnings, conflicts = model.start_warnings, model.start_conflicts
+    warnings = model.start_warnings
     with skipped_on_error('the first steps'):
-        report_broadcasts(model, partial(_warn, conflicts), partial(_warn, warnings))
-        watch_first_steps(model, is_strict=trial_step is not None)
+        report_broadcasts(model, partial(_warn, warnings))
+        watch_first_steps(model)
     if trial_step is not None:
         num_logged = len(warnings)
         trial_step()
-        for text in (*conflicts, *warnings[num_logged:]):  # the log is muted during that step
+        for text in warnings[num_logged:]:  # the log is muted during that step
             get_logger().warning(text)
 
 

@@ -7,10 +7,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.log import muted
 from dlvr_plugin.core.system import requesting_gpus
-from dlvr_plugin.options.error_context import naming_sections
 from dlvr_plugin.options.given_options import GivenOptions
 from dlvr_plugin.options.yaml_reader import Document
 from dlvr_plugin.runs.checks.option_values import is_training
@@ -86,9 +84,6 @@ def _prepared_training(document: Document, root: Path, pairs: Pairs = 'none') ->
     """Yield a ``Training`` instance that has completed a trial step, without writing any files."""
     training = prepare(*_complete(document, root, is_train=True), pairs)
     try:
-        if training.doubts:  # a dry run has no log, and must not pass silently
-            with naming_sections(training.given):
-                raise InvalidValueError(training.doubts[0])
         yield training
     finally:
         training.batches.close()

@@ -18,6 +18,7 @@ from dlvr_plugin.core.workers import StopRequest
 from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.options.error_context import naming_sections
 from dlvr_plugin.options.run_options import RunOptions
+from dlvr_plugin.runs.checks.loss_inputs import fit_loss_inputs
 from dlvr_plugin.runs.checks.loss_use import find_loss_sections
 from dlvr_plugin.runs.checks.stages import LossUse, Pairs, check_start
 from dlvr_plugin.runs.checks.trial_step import take_first_step
@@ -102,17 +103,13 @@ class Training:
             if not networks_of(self.model, 'g'):
                 raise InvalidValueError(f'model_type: {opt["model_type"]} does not define a generator (net_g).')
             finish_freezing(self.model)
+            fit_loss_inputs(self.model)
             self.guards = guards = Safeguards(
                 self.model, options=options, given=given, position=self.position, order=self.order, state=state
             )
         self.precision, self.updates, self.naming_operators = guards.precision, guards.updates, guards.naming_operators
         with naming_sections(given, 'datasets', 'train'):
             self.first_batch, self.batches = prefetch(loader, opt)  # ``batches`` also yields the first one
-
-    @property
-    def doubts(self) -> list[str]:
-        """The warnings of the start check that a dry run reports as errors."""
-        return list(getattr(self.model, 'start_conflicts', ()))
 
     def try_out(self, pairs: Pairs = 'known') -> None:
         """Run the start check with a trial training step, without side effects. See ``check_start`` for ``pairs``."""
@@ -305,3 +302,4 @@ class TrainingLoop:
         if self.opt.get('val') is not None and self.position.last_validated != self.position.current_iter:
             self._validate()
         self.progress.summarize(self.model, self.opt)
+        self.loss_use.finish()

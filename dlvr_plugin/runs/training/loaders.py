@@ -202,7 +202,7 @@ def build_val_loaders(opt: Mapping[str, Any], given: Refuses) -> dict[str, DataL
     datasets, loaders = opt['datasets'], {}
     for phase in [each for each in datasets if each.split('_')[0] == 'val'] if opt['is_train'] else sorted(datasets):
         with naming_sections(given, 'datasets', phase):
-            name_apart(built := build_checked_dataset(datasets[phase]), phase, datasets)
+            name_apart(built := build_checked_dataset(datasets[phase], opt), phase, datasets)
             get_root_logger().info(f'{datasets[phase]["name"]}: {len(built)} samples')
             loaders[phase] = _build_loader(opt, built, datasets[phase])
     return loaders
@@ -219,7 +219,7 @@ def build_train_loader(
         InvalidValueError: If an epoch has too few samples for one iteration.
     """
     options = opt['datasets']['train']
-    dataset = build_checked_dataset(options)
+    dataset = build_checked_dataset(options, opt)
     order = DataOrder.from_options(opt, len(dataset), seed=seed, variant=variant, accum_iter=accum_iter)
     sampler = ResumableSampler(order, start_iter, total_iter)
     loader = _build_loader(opt, SeededDataset(dataset, order), without_racing_thread(options), sampler)

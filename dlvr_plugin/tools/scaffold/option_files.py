@@ -184,7 +184,7 @@ def make_texts(clips: Clips, scale: int, size: Size = Size()) -> dict[Path, str]
         'test_frames': str(test_frames),
         'padding': 'reflection_circle' if network is _EDVR and scale == 4 else 'replicate',
         'imports': '',
-        'average': '',
+        'average': '  param_key_g: params_ema\n' * (method == 'learned-loss' or has_images),
         'trained': f'{name}_{Path(second).stem}',
         'test': '3_test',
     }

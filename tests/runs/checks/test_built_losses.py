@@ -28,14 +28,14 @@ LOSS = {'type': 'LearnedPerceptualLoss'}
         ({'perceptual_opt': {**LOSS, 'layer_weights': {'conv5_4': 1}}}, {}, 'train.perceptual_opt.layer_weights'),
         ({'perceptual_opt': {**LOSS, 'perceptual_weight': 1}}, {}, 'perceptual_weight: (?!.*Did you).*loss_weight'),
         ({'pixel_opt': {'type': 'L1Loss', 'delta': 1}}, {}, 'train.pixel_opt.delta'),
-        ({'perceptual_opt': {'type': 'LearnedPerceptualLos'}}, {}, r'perceptual_opt.type .*mean LearnedPerceptualLoss'),
-        ({'perceptual_opt': 'LearnedPerceptualLoss'}, {}, 'train.perceptual_opt must be a section'),
+        ({'perceptual_opt': {'type': 'LearnedPerceptualLos'}}, {}, r'perceptual_opt.type:.*mean LearnedPerceptualLoss'),
+        ({'perceptual_opt': 'LearnedPerceptualLoss'}, {}, 'train.perceptual_opt: expected a section'),
         ({'perceptual_opt': {'type': 'HuberLoss'}}, {}, 'train.perceptual_opt .*train.pixel_opt'),
         ({'pixel_opt': {'type': 'WarpingLoss'}}, {}, 'train.pixel_opt.*train.perceptual_opt'),
-        ({'pixel_opt': {**LOSS, 'reduction': 'none'}}, {}, 'train.pixel_opt.reduction must be mean'),
-        ({'perceptual_opt': None, 'percep_opt': LOSS}, {}, 'train.percep_opt: SRModel does not use'),
-        ({'perceptual_opt': None}, {'perceptual_opt': LOSS}, '^perceptual_opt: SRModel does not use'),
-        ({'discriminative_opt': {'radius': 1}}, {}, 'discriminative_opt .*DiscriminativeSpaceModel'),
+        ({'pixel_opt': {**LOSS, 'reduction': 'none'}}, {}, 'train.pixel_opt.reduction: must be mean'),
+        ({'perceptual_opt': None, 'percep_opt': LOSS}, {}, 'train.percep_opt: unknown option'),
+        ({'perceptual_opt': None}, {'perceptual_opt': LOSS}, ' perceptual_opt: unknown option'),
+        ({'discriminative_opt': {'radius': 1}}, {}, 'discriminative_opt: .*change model_type'),
     ],
 )
 def test_wrong_loss_option_is_named(clip_root, pipeline, train, top, message):
@@ -64,11 +64,11 @@ def train(request, pipeline, tmp_path, monkeypatch, host_log):
     return run
 
 
-def test_summed_pixel_loss_causes_a_warning(clip_root, train):
+def test_summed_pixel_loss_is_named(clip_root, train):
     opt = stock_options(clip_root, 'SRModel', 'perceptual_opt')
     opt['train'].update(total_iter=1, pixel_opt={'type': 'CharbonnierLoss', 'reduction': 'sum'})
-    (warning,) = (line for line in train(opt) if 'almost no effect' in line and '\n' not in line)
-    assert all(part in warning for part in ('train.pixel_opt.reduction', 'LearnedPerceptualLoss', 'reduction: mean'))
+    *_, error = (line for line in train(opt) if 'almost no effect' in line)
+    assert all(part in error for part in ('train.pixel_opt.reduction', 'LearnedPerceptualLoss', 'reduction: mean'))
 
 
 class OwnStep(SRModel):
@@ -200,7 +200,7 @@ def test_trial_step_is_undone_for_nested_losses(nested_options, tmp_path, monkey
         ('PairedImageDataset', 'calculate_psnr', None, 'params'),
         ('PairedImageDataset', 'calculate_ssim_fast', None, 'params'),
         ('PairedImageDataset', 'calculate_ssim_fast', 'params_ema', 'params_ema'),
-        ('ClipTestDataset', 'calculate_psnr', None, 'params_ema'),
+        ('ClipTestDataset', 'calculate_psnr', None, 'params'),
     ],
 )
 def test_metrics_do_not_select_the_weights(clip_root, pipeline, host_log, dataset, metric, given, tested):

@@ -10,7 +10,7 @@ from dlvr_plugin import LearnedPerceptualLoss
 from dlvr_plugin.basicsr_integration.patches.loss_warnings import check_options_of
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.options.yaml_reader import dotted
-from dlvr_plugin.runs.checks.loss_options import find_drowned_losses, warn_of_drowned_losses
+from dlvr_plugin.runs.checks.loss_options import check_conflicts, find_doubtful_conflicts
 from dlvr_plugin.runs.checks.option_values import find_problems
 from tests.basicsr_integration.stock_runs import image_options, stock_options
 from tests.options.examples import CLIPS, GAN, read
@@ -89,7 +89,7 @@ def errors_of(opt):
 
 
 def warnings_of(opt):
-    return [dotted(each.key) for each in find_drowned_losses(opt)]
+    return [dotted(each.key) for each in find_doubtful_conflicts(opt)]
 
 
 @pytest.mark.parametrize(('changes', 'key', 'check'), ERRORS)
@@ -98,8 +98,8 @@ def test_certain_conflict_is_an_error_unless_allowed(changes, key, check):
     assert errors_of(opt) == [(key, check)]
     if check:
         with pytest.raises(InvalidValueError, match=rf'allow: \[{check}\]'):
-            warn_of_drowned_losses(opt)
-        warn_of_drowned_losses(opt := {**opt, 'allow': [check]})
+            check_conflicts(opt)
+        check_conflicts(opt := {**opt, 'allow': [check]})
         assert errors_of(opt) == []
 
 
@@ -120,7 +120,7 @@ def test_custom_training_step_turns_an_error_into_a_warning(monkeypatch):
         MODEL_REGISTRY._obj_map, 'OwnRate', type('OwnRate', (SRModel,), {'setup_schedulers': warnings_of})
     )
     opt = read({'model_type': 'OwnRate', 'train.optim_g.lr': 0}).value
-    warn_of_drowned_losses(opt)
+    check_conflicts(opt)
     assert warnings_of(opt) == ['train.optim_g.lr']
 
 

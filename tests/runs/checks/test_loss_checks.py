@@ -7,7 +7,7 @@ from basicsr.utils.registry import LOSS_REGISTRY, MODEL_REGISTRY
 
 from dlvr_plugin import LearnedPerceptualLoss
 from dlvr_plugin.options.yaml_reader import dotted
-from dlvr_plugin.runs.checks.loss_options import find_drowned_losses, find_wrong_weights
+from dlvr_plugin.runs.checks.loss_options import find_certain_conflicts, find_doubtful_conflicts
 from tests.options.checking import lines
 from tests.options.examples import CLIPS, GAN, VGG, read
 
@@ -29,7 +29,7 @@ PLUGIN_LOSSES = (
 
 def reports_of(changes):
     """Return the errors and the warnings about an outweighed loss."""
-    found = (*find_wrong_weights(read(changes).value), *find_drowned_losses(read(changes).value))
+    found = (*find_certain_conflicts(read(changes).value), *find_doubtful_conflicts(read(changes).value))
     return [f'{dotted(each.key)} {each.message}' for each in found if each.check == 'outweighed_loss']
 
 

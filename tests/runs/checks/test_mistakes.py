@@ -69,7 +69,6 @@ MISTAKES = {
     'gray output, L1': ('stock', SCRATCH | NO_VAL | undeclared(channels=1), WARNS, ['L1Loss', 'broadcast', 'channels']),
     'undeclared length in a test': ('test', undeclared_test() | {'datasets.test.num_frame': 7}, STOPS, ['frame: 7']),
     'gray output in a test': ('test', undeclared_test(channels=1), STOPS, ['different channels']),
-    'time axis, L1': ('mixed', SCRATCH | NO_VAL | L1 | undeclared(keeps_time=True), WARNS, ['L1Loss', 'time axis']),
     'windows for a discriminator': ('mixed', GAN | NO_VAL, STOPS, ['network_d', 'gt_frames: middle']),
     'crops of another size for a discriminator': (
         'stock',
@@ -147,6 +146,7 @@ def test_mistake_is_named(entry_point, real_data, problems, request, kind, chang
         ('mixed', {'train.pixel_opt': {'type': 'AntialiasingLoss', 'l1_weight': 1.0}}),
         ('mixed', DEBLURRING | HR_IN),
         ('mixed', SCRATCH | undeclared(keeps_time=True)),
+        ('mixed', SCRATCH | NO_VAL | L1 | undeclared(keeps_time=True)),
         ('mixed', {'path.pretrain_network_g': 'datasets/first_release.pth'}),
         ('test', {'network_g': {'type': 'EDVR', **SMALL_EDVR, 'center_frame_idx': 2}}),
         ('test', undeclared_test()),

@@ -16,6 +16,7 @@ from tests.options.checking import lines, refusal
 def opt(clip_root):
     return {
         'name': 'tested', 'model_type': 'VideoBaseModel', 'scale': 4, 'num_gpu': 0, 'path': {},
+        'allow': ['random_weights'],
         'network_g': {'type': 'EDVR', 'num_feat': 8, 'num_frame': 3, 'deformable_groups': 2, 'num_extract_block': 1},
         'datasets': {'test_1': video_test_set(clip_root, 3)}, 'val': {'save_img': True, 'suffix': None},
     }  # fmt: skip

@@ -10,7 +10,7 @@ import skimage.data
 import torch
 from basicsr.archs import build_network
 
-from dlvr_plugin.runs.checks.loss_options import find_drowned_losses
+from dlvr_plugin.runs.checks.loss_options import find_doubtful_conflicts
 from dlvr_plugin.runs.checks.pairs import Pair
 from dlvr_plugin.runs.checks.starting_point import check_starting_point, compare_pairs
 from tests.command_line import dlvr
@@ -155,7 +155,7 @@ def test_default_depth_of_basicvsr_is_kept(monkeypatch):
     ('scale', 'given', 'warns'), [(3, {}, False), (3, {'grid_period': 4}, True), (3, {'grid_period': 3}, False)]
 )
 def test_grid_period_must_fit_the_scale(loss, scale, given, warns):
-    problems = find_drowned_losses({'scale': scale, 'train': {'perceptual_opt': {'type': loss, **given}}})
+    problems = find_doubtful_conflicts({'scale': scale, 'train': {'perceptual_opt': {'type': loss, **given}}})
     assert [f'grid_period: {scale}' in each.message for each in problems] == [True] * warns
 
 

@@ -19,8 +19,8 @@ def test_dataset_is_released_when_training_ends(clip_root, tmp_path, monkeypatch
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path / 'root'))
     build, built = loaders.build_checked_dataset, []
 
-    def remember(options):
-        dataset = build(options)
+    def remember(options, opt):
+        dataset = build(options, opt)
         if options['phase'] == 'train':
             built.append(weakref.ref(dataset))
         return dataset

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from dlvr_plugin.core.user_modules import load_user_classes
-from dlvr_plugin.runs.checks.loss_options import find_drowned_losses
+from dlvr_plugin.runs.checks.loss_options import find_doubtful_conflicts
 from dlvr_plugin.runs.checks.option_values import find_problems
 from dlvr_plugin.tools.sweep.cases import make_plan
 from dlvr_plugin.tools.sweep.recorded_runs import join_recorded
@@ -90,7 +90,7 @@ def test_figure6_sweeps_save_at_least_five_checkpoints(plan_of, file):
 @pytest.mark.parametrize('path', FILES, ids=lambda path: path.stem)
 def test_no_run_has_an_ineffective_option(plan_of, path):
     runs = [run for _, run in plan_of(path).sweep.runs() if run.trains and run.seed == 0]
-    assert [problem for run in runs for problem in find_drowned_losses(run.options)] == []
+    assert [problem for run in runs for problem in find_doubtful_conflicts(run.options)] == []
     for train in (run.options['train'] for run in runs):
         steps = train['total_iter'] - train.get('init_t_iters', 0)
         assert steps <= 1 or train.get('ema_decay', 0) ** steps < 0.05  # no warm-up of the average
