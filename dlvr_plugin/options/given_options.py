@@ -151,9 +151,8 @@ def _find_changes(state: Mapping[str, Any], values: Mapping[str, Any]) -> list[D
 
 def _keeps_moments(change: Difference) -> bool:
     """Return True for a change of the optimizer after which each tensor can continue with its saved moments."""
-    if re.fullmatch(r'train\.optim_\w+\.type', key := dotted(change.key)):
-        return change.before in _SAME_MOMENTS and change.after in _SAME_MOMENTS
-    return key == 'train.freeze_g'
+    is_type = re.fullmatch(r'train\.optim_\w+\.type', dotted(change.key))
+    return bool(is_type) and change.before in _SAME_MOMENTS and change.after in _SAME_MOMENTS
 
 
 def _differences(

@@ -123,7 +123,7 @@ def _trained_networks() -> Variants:
 _FREEZE_G = Option(
     Literal['all_but_reconstruction'] | str | list[str] | None,
     'generator layers that are never trained: a list of names, which may contain *, or all_but_reconstruction',
-    on_resume=OnResume('refused', 'the saved optimizer belongs to other layers'),
+    on_resume=OnResume(note='layers that stay trainable keep their optimizer state'),
 )
 _FREEZE_NORM_G = Option(
     bool | None,

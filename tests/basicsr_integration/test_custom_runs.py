@@ -196,8 +196,8 @@ def reds(opt):
 
 def test_script_diagnoses_a_dataset_and_closes_it_after_the_failure(pipeline, reds, host_log):
     reds['allow'] = ['missing_data', 'test_clips_in_training']
-    with pytest.raises(ValueError, match='requires the option use_hflip') as held:
     reds['model_type'] = 'OwnSchedule'  # with a stock model, the option check stops the run earlier
+    with pytest.raises(ValueError, match='requires the option use_hflip') as held:
         pipeline(reds)
     assert all(any(text in line for line in host_log) for text in ('Use type: ClipDataset', 'does not hold out'))
     with lmdb.open('GT.lmdb', readonly=True, lock=False) as environment:

@@ -39,15 +39,6 @@ def find_certain_conflicts(opt: Mapping[str, Any]) -> Iterator[Problem]:
     return (each for each in find_conflicts(_setup_of(opt)) if not each.is_harmless)
 
 
-def fitting_ema_decay(steps: int) -> float:
-    """Return the decay that averages about the last twentieth of a run.
-
-    >>> fitting_ema_decay(200), fitting_ema_decay(10)
-    (0.9, 0)
-    """
-    return max(round(1 - 20 / steps, len(str(steps))), 0)
-
-
 def find_loop_arguments(opt: Mapping[str, Any]) -> Iterator[Problem]:
     """Yield an error for each loss argument that is meant for custom training loops, if the model is a stock model."""
     model = _registered(MODEL_REGISTRY, opt.get('host_model') or opt.get('model_type'))

@@ -11,8 +11,8 @@
    ``loss_options``).
 4. The first step. ``check_start`` then takes a trial step (``trial_step``) or watches the real one, and tries the first
    validation frame. One handler explains a failure of either (``step_errors``). Last, ``check_start`` compares the
-   starting model's output with the data (``starting_point``). During the first steps, ``LossUse`` reports unused losses
-   (``loss_use``).
+   starting model's output with the data (``starting_point``). During the first steps, the losses' inputs are checked
+   (``loss_inputs``), and ``LossUse`` stops a run that does not use a loss (``loss_use``).
 
 The manual calls ``check_start`` "the start check". It changes no weight, random state or sample order, and rejects only
 a run that has failed or has a certain mistake. It calls only known code (see ``is_known_code``), and only observes the
