@@ -40,7 +40,7 @@ def without_hidden(image: np.ndarray, opacity: np.ndarray | None) -> np.ndarray:
         return np.zeros_like(image)
     hidden = (~is_visible).astype(np.uint8)
     _, nearest = cv2.distanceTransformWithLabels(hidden, cv2.DIST_L2, 3, labelType=cv2.DIST_LABEL_PIXEL)
-    filled: np.ndarray = image[is_visible][nearest - 1]  # the labels count the visible pixels row by row
+    filled: np.ndarray = image[is_visible][nearest.astype(np.intp) - 1]  # the labels count the visible pixels by row
     return filled
 
 

@@ -37,7 +37,7 @@ def _find_unused(given: Mapping[str, Any], options: Any, preset: Any, name: str)
             state = '~' if (setting := getattr(options, switch)) is None else setting
             message = f'{name}.{key} has no effect, because {switch} is {state}. Remove it, or change {name}.{switch}.'
             yield UnusedOption(message, is_certain=switch not in given)
-        elif dataclasses.is_dataclass(value):
+        elif dataclasses.is_dataclass(type(value)):
             yield from _find_unused(written, value, old or type(value)(), f'{name}.{key}')
 
 

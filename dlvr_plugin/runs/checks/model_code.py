@@ -36,7 +36,7 @@ class ModelCode:
         self._of_setup: set[str] = set()  # the same for the setup
         self._passes_options = False
         self._is_opaque = isinstance(model, nn.Module)  # it can loop over its submodules
-        methods, hidden = [], set[str]()
+        methods, hidden = list[Any](), set[str]()
         for members in map(vars, type(model).__mro__):
             functions = {name: each for name, member in members.items() if (each := self._function_of(member))}
             methods += functions.values()
