@@ -3,6 +3,7 @@
 Shapes: frames are (B, C, H, W), and clips and ground-truth windows are (B, T, C, H, W).
 """
 
+import inspect
 import math
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
@@ -94,10 +95,12 @@ class _FirstCall:
         self._name, self._warn, self._is_known = name, warn, is_known_code(type(loss))
         self._has_known_step, self._model, self._opt = _has_known_step(model), model, model.opt
         self._differences, self._watching = _Differences(), ExitStack()
+        options: Any = {'always_call': True}  # also after an error, since PyTorch 2.1
+        options = options if 'always_call' in inspect.signature(loss.register_forward_hook).parameters else {}
         # A deep copy of the loss shares functions, but would copy this object with its bound methods.
         self._handles = [
             loss.register_forward_pre_hook(lambda *call: self._start(*call)),
-            loss.register_forward_hook(lambda *_: None if is_compiling() else self._watching.close(), always_call=True),
+            loss.register_forward_hook(lambda *_: None if is_compiling() else self._watching.close(), **options),
             loss.register_forward_hook(lambda *call: self._check(*call)),
         ]
 
