@@ -12,6 +12,7 @@ from dlvr_plugin.core.errors import InvalidValueError
 _FRAME_KEYS = ((0, 'pred', 'output', 'input', 'x'), (1, 'target', 'gt', 'y'))
 # BasicSR's losses are recognized by name, because each fork has its own copies.
 _PIXEL_LOSSES = ('L1Loss', 'MSELoss', 'CharbonnierLoss')
+_MASK_KEYS = (2, 'weight', 'mask')
 
 
 def are_frames(value: Any) -> TypeGuard[Tensor]:
@@ -34,7 +35,7 @@ def arguments_for(
     if not accepts_windows(loss):
         if keys := find_frame_keys(given):
             output, gt = (given[key] for key in keys)
-            masks = [key for key, each in given.items() if _is_clip(each) and each.shape[:-3] == gt.shape[:-3]]
+            masks = [key for key in _MASK_KEYS if _is_clip(given.get(key)) and given[key].shape[:-3] == gt.shape[:-3]]
             given.update({key: target_of(name, output, given[key]) for key in (keys[1], *masks)})
             # It would take the ground truth for its weight. A weight for all channels is not ground truth.
             if is_total_variation(loss) and gt.shape[-3:] == output.shape[-3:]:
@@ -43,7 +44,10 @@ def arguments_for(
         # If only one of the two is a clip, splitting it would hide that they do not match.
         is_paired = all(_is_clip(given[key]) for key in keys if key in given)
         if clips and is_paired and not _accepts_clips(loss, has_mask=len(clips) > 2):
-            given = {key: _as_frames(each, clips[0]) if _is_clip(each) else each for key, each in given.items()}
+            # Only a mask may be shared by the frames. Repeating the ground truth would hide a broadcast.
+            for key in [key for key, each in given.items() if _is_clip(each)]:
+                is_gt = key in keys[1:] and not is_total_variation(loss)
+                given[key] = given[key].flatten(0, 1) if is_gt else _as_frames(given[key], clips[0])
     positional = tuple(each for key, each in given.items() if isinstance(key, int))
     return positional, {key: each for key, each in given.items() if isinstance(key, str)}
 
