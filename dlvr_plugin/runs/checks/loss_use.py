@@ -72,7 +72,13 @@ class LossSection:
 def find_loss_sections(opt: Mapping[str, Any]) -> list[LossSection]:
     """Return copies of the training losses' sections, outer ones first. Some models empty them while they build."""
     sections = typed_sections({key: value for key, value in opt.items() if key not in ('val', 'datasets')})
-    found = ((key, section, find_loss(section['type'])) for key, section in sections)
+    trained = {section['type'] for _, section in typed_sections({'train': opt.get('train')})}
+    found = (
+        (key, section, find_loss(section['type']))
+        for key, section in sections
+        # Any other top-level key may only hold the YAML anchor of a section in train.
+        if section['type'] not in trained or re.match(r'train\b|network|\w*_opt\b', dotted(key))
+    )
     return [LossSection(key, deepcopy(section), loss) for key, section, loss in found if isinstance(loss, type)]
 
 
