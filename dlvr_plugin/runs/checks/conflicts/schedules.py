@@ -69,7 +69,8 @@ def _find_endless_phases(setup: Setup) -> Iterator[Problem]:
         name, value = ('net_d_init_iters', skipped) if skipped >= steps else ('net_d_iters', interval)
         message = f'is {value}, so none of the {steps} iterations trains the generator. Lower it, or raise total_iter.'
         yield setup.mistake(('train', name), message, 'untrained_generator')
-    calls = number(setup.train('total_iter')) * number(setup.train('accum_iter'))
+        return
+    calls = (number(setup.train('total_iter')) // interval - skipped // interval) * number(setup.train('accum_iter'))
     for key, loss in setup.losses.items():
         if loss.kind == 'DiscriminativeSpaceLoss' and (only_t := number(loss.section.get('init_t_iters'), 0)) > calls:
             message = (
