@@ -15,12 +15,11 @@ from dlvr_plugin.core.wrappers import Function, wrap
 from dlvr_plugin.method._tensors.inputs import MIN_SIZE
 from dlvr_plugin.method.recipes.builtin import SETTINGS
 from dlvr_plugin.options.yaml_reader import dotted, value_at
-from dlvr_plugin.runs.checks.conflicts.setup import Loss, Setup, number
+from dlvr_plugin.runs.checks.conflicts.setup import PIXEL_LOSSES, Loss, Setup, number
 from dlvr_plugin.weights.checkpoint import read_checkpoint
 
 ALL_BUT_RECONSTRUCTION = 'all_but_reconstruction'
 _LARGEST_EMA_REMAINDER = 0.05  # the fraction of the initial weights in the final EMA weights
-_OTHER_PIXEL_LOSSES = ('L1Loss', 'MSELoss', 'CharbonnierLoss', 'PSNRLoss')
 
 
 def apply_automatic_settings(model: Any, *, uses_plugin: bool) -> None:
@@ -67,7 +66,7 @@ def _fit_grid_period(model: Any, setup: Setup) -> None:
 def _fit_antialiasing_weight(model: Any, setup: Setup) -> None:
     """Scale the penalties, which are made for an L1 loss, to the slope of the run's Huber loss."""
     losses = setup.losses.values()
-    if any(each.section['type'] in _OTHER_PIXEL_LOSSES or each.section.get('l1_weight') for each in losses):
+    if any(each.section['type'] in PIXEL_LOSSES or each.section.get('l1_weight') for each in losses):
         return
     hubers = [each for each in losses if each.kind == 'HuberLoss' and each.arguments.get('reduction') == 'mean']
     slope = sum(setup.weight_of(each) * number(each.arguments.get('delta')) for each in hubers)

@@ -17,6 +17,7 @@ from dlvr_plugin.archs import spec_of
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.declarations import check_value
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.names import nearest, shorten
 from dlvr_plugin.core.program import RUN_RESOURCES
 from dlvr_plugin.options.capabilities import capabilities_of
@@ -152,7 +153,8 @@ def _keep_pretrained_statistics(model: Any, net: nn.Module) -> None:
     opt, norms = model.opt, _norm_layers(net)
     has_file = value_at(opt, ('path', 'pretrain_network_g')) or value_at(opt, ('network_g', 'type')) == 'SpandrelNet'
     loaded = list(norms) if has_file else []
-    if loaded and value_at(opt, ('path', 'strict_load_g')) is False:  # a layer that the file lacks needs its statistics
+    # A layer that the file lacks needs its statistics. A custom model may load the file in any way.
+    if loaded and not (Setup(opt).loads_strictly and is_known_code(type(model))):
         means = {name: getattr(each, 'running_mean', None) for name, each in norms.items()}
         loaded = [name for name, mean in means.items() if torch.is_tensor(mean) and mean.any()]
     _keep_statistics(model, net, [name for name in choose(model, 'frozen_norms', loaded) or () if name in norms])

@@ -20,6 +20,8 @@ _TRAINING_METHODS = (
     'setup_schedulers',
     'update_learning_rate',
 )
+PIXEL_LOSSES = ('L1Loss', 'MSELoss', 'CharbonnierLoss', 'PSNRLoss')
+"""The names of the pixel losses of BasicSR and its forks."""
 _GAN_MODELS = ('SRGANModel', 'VideoRecurrentGANModel', 'HiFaceGANModel')
 
 
@@ -76,7 +78,7 @@ class Setup:
     @property
     def loads_strictly(self) -> bool:
         """Whether the checkpoint of the generator must supply all its weights."""
-        return self.path('strict_load_g') is not False
+        return not isinstance(paths := self.opt.get('path'), Mapping) or bool(paths.get('strict_load_g', True))
 
     @cached_property
     def has_known_step(self) -> bool:

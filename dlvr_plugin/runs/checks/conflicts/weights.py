@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
 from dlvr_plugin.options.yaml_reader import Problem, dotted, value_at
-from dlvr_plugin.runs.checks.conflicts.setup import Loss, Setup, number
+from dlvr_plugin.runs.checks.conflicts.setup import PIXEL_LOSSES, Loss, Setup, number
 
 # The factor by which a pixel loss may outweigh one of the plugin's losses. The factor of a mean is visible in the file.
 _LARGEST_RATIO = {'sum': 100, 'mean': 10_000}
@@ -55,7 +55,10 @@ def _find_outweighed(setup: Setup, loss: Loss, terms: list[_Term]) -> Iterator[P
         return
     # Other options may hold a loss on a few values, such as a latent code. A sum that is scaled down counts as a mean.
     is_on_frames = setup.slot_of(loss.key) in (('pixel_opt',), ('perceptual_opt',))
-    is_certain = is_on_frames and not is_visible
+    # A custom loss may sum over the samples only, or be unrelated to PSNRLoss.
+    names = {kind, *(each.__name__ for each in getattr(loss.cls, '__mro__', ()))}
+    is_familiar = 'PSNRLoss' in names if is_psnr else bool(not loss.cls or loss.kind or names & {*PIXEL_LOSSES})
+    is_certain = is_on_frames and is_familiar and not is_visible
     is_certain &= any(strength * _gradient(loss, each) > limit * max(each.weight, 1) for each in weak)
     effect = f'{" and ".join(each.name for each in weak)} {"would" if is_certain else "may"} have almost no effect'
     weight, factor = number(loss.arguments.get('loss_weight')), setup.outer_weight(loss.key)
