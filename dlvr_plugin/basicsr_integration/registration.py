@@ -84,7 +84,8 @@ def _report_missing_patches(record: logging.LogRecord) -> bool:
         'DLVR_PATCHES=0: dlvr_plugin only registers its classes. The run has no folder lock, checkpoint on signals, '
         'guard against NaN, exact resuming, temporal metrics, model names or raw LMDB records in the datasets of '
         "BasicSR. The T of LearnedPerceptualLoss is not saved. The plugin's options for the loop and the validation, "
-        'such as train.freeze_g, train.amp and val.skip_frames, are ignored. See docs/basicsr.md.'
+        'such as train.freeze_g, train.amp and val.skip_frames, are ignored, and no setting is derived automatically. '
+        'See docs/basicsr.md.'
     )
     return True
 

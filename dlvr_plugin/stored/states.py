@@ -126,6 +126,15 @@ def upgrade_loss_settings(state: Mapping[str, Any], holders: Iterable[tuple[str,
     return found
 
 
+def upgrade_automatic_settings(state: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the ``automatic_settings`` entry of a training state. The runs up to 0.11 have derived no setting."""
+    settings = dict(state.get('automatic_settings') or {})
+    types = [each.get('type') for each in _sections_in(state.get('options'))]
+    if types and 'AntialiasingLoss' not in types:  # such a loss would be new, and has no earlier weight to keep
+        settings['derives_antialiasing_weight'] = True
+    return settings
+
+
 def _sections_in(section: Any) -> Iterator[Mapping[str, Any]]:
     if isinstance(section, Mapping):
         yield section

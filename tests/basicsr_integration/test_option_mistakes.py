@@ -24,7 +24,7 @@ from dlvr_plugin.runs.checks.option_values import find_problems
 from tests.basicsr_integration import conftest
 from tests.basicsr_integration.stock_runs import image_options
 from tests.options.checking import set_key
-from tests.options.examples import CLIPS, GAN, read
+from tests.options.examples import read
 
 
 @pytest.fixture
@@ -256,9 +256,6 @@ def test_limits_admit_a_long_list_and_the_deepest_nesting():
     check_limits('[' * 50 + ']' * 50, 'x.yml')
 
 
-RECURRENT_GAN = {**CLIPS, **GAN, 'model_type': 'VideoRecurrentGANModel', 'train.flow_lr_mul': None}
-
-
 @pytest.mark.parametrize(
     ('key', 'options', 'switch'),
     [
@@ -269,7 +266,6 @@ RECURRENT_GAN = {**CLIPS, **GAN, 'model_type': 'VideoRecurrentGANModel', 'train.
             {'train.divergence.policy': 'stop'},
         ),
         ('train.compile', {'train.compile': ['net_g']}, {'train.compile': ['net_t']}),
-        ('train.lr_flow', {**RECURRENT_GAN, 'train.lr_flow': 1e-5}, {'train.fix_flow': 0}),
         ('val.keep_best', {'val.keep_best': 'psnr'}, {'datasets.val': None}),
     ],
 )

@@ -59,5 +59,5 @@ def test_custom_loss_that_broadcasts_stops_the_run(entry_point, clip_root, host_
 def test_generator_that_restores_another_frame_is_reported(entry_point, clip_root, host_log):
     opt = window_options(clip_root, 1, 'HuberLoss')
     opt['network_g']['center_frame_idx'] = 0
-    assert entry_point(opt) == 0
-    assert any(line.startswith('network_g.center_frame_idx is 0') for line in host_log)
+    assert entry_point(opt) == 1
+    assert any('network_g.center_frame_idx' in line and 'wrong_frame' in line for line in host_log)

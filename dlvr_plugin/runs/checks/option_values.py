@@ -103,10 +103,6 @@ def _find_ignored(opt: Mapping[str, Any]) -> Iterator[tuple[KeyPath, str]]:
             get('train.compile') == ['net_t'] and 'network_t' not in opt,
             'it lists only net_t, and the model has no network_t. List net_g',
         ),
-        'train.lr_flow': (
-            (opt.get('host_model') or opt['model_type']) == 'VideoRecurrentGANModel' and not get('train.fix_flow'),
-            'the flow network has its own learning rate only with train.fix_flow. Set that option',
-        ),
         'val.keep_best': (not has_val_set, 'the run has no validation set. Add datasets.val'),
     }
     for key, (is_off, reason) in cases.items():

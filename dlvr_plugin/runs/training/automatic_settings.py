@@ -16,6 +16,7 @@ from dlvr_plugin.method._tensors.inputs import MIN_SIZE
 from dlvr_plugin.method.recipes.builtin import SETTINGS
 from dlvr_plugin.options.yaml_reader import dotted, value_at
 from dlvr_plugin.runs.checks.conflicts.setup import PIXEL_LOSSES, Loss, Setup, number
+from dlvr_plugin.stored.states import upgrade_automatic_settings
 from dlvr_plugin.weights.checkpoint import read_checkpoint
 
 ALL_BUT_RECONSTRUCTION = 'all_but_reconstruction'
@@ -29,7 +30,7 @@ def apply_automatic_settings(model: Any, *, uses_plugin: bool) -> None:
         model.automatic_settings = {}
         if state := setup.path('resume_state'):
             with suppress(CheckpointError):  # a fork may save its states in another format
-                model.automatic_settings = dict(read_checkpoint(state).get('automatic_settings') or {})
+                model.automatic_settings = upgrade_automatic_settings(read_checkpoint(state))
         _fit_grid_period(model, setup)
         _fit_antialiasing_weight(model, setup)
         _keep_propagation_frozen(model, setup)
@@ -75,7 +76,7 @@ def _fit_antialiasing_weight(model: Any, setup: Setup) -> None:
         # A factor that a CombinedLoss applies only to this loss is already the user's choice of its weight.
         factor = setup.outer_weight(loss.key)
         if loss.kind == 'AntialiasingLoss' and loss.leaves_default('loss_weight') and factor in shared:
-            weight = choose(model, f'weight of {dotted(loss.key)}', slope / factor)
+            weight = slope / factor if choose(model, 'derives_antialiasing_weight', True) else None
             _set_default(loss, 'loss_weight', weight, "which is HuberLoss's weight times its delta")
 
 

@@ -152,7 +152,7 @@ def _keep_pretrained_statistics(model: Any, net: nn.Module) -> None:
     """Apply the default of ``train.freeze_norm_g``. Small batches would replace the statistics with worse ones."""
     opt, norms = model.opt, _norm_layers(net)
     has_file = value_at(opt, ('path', 'pretrain_network_g')) or value_at(opt, ('network_g', 'type')) == 'SpandrelNet'
-    loaded = list(norms) if has_file else []
+    loaded = list(norms) if has_file and not isinstance(net, torch.jit.ScriptModule) else []  # it accepts no hooks
     # A layer that the file lacks needs its statistics. A custom model may load the file in any way.
     if loaded and not (Setup(opt).loads_strictly and is_known_code(type(model))):
         means = {name: getattr(each, 'running_mean', None) for name, each in norms.items()}

@@ -81,6 +81,12 @@ def test_resumed_run_keeps_its_settings_even_if_it_is_extended(opt, tmp_path, is
         assert (loss.grid_period, loss.loss_weight, 'model_ema' in vars(model)) == expected
 
 
+def test_antialiasing_loss_that_is_added_on_resume_gets_the_derived_weight(opt, tmp_path):
+    resume(opt, build(opt), tmp_path, is_old=True)
+    torch.save(torch.load(tmp_path / '1.state') | {'options': opt}, tmp_path / '1.state')
+    assert build(opt, perceptual_opt=dict(TERMS)).cri_perceptual.loss_weight == pytest.approx(0.01)
+
+
 @pytest.mark.parametrize(
     ('loss', 'total', 'decay'), [('HuberLoss', 5, 0.1), ('HuberLoss', 29, 0.9), ('L1Loss', 5, 0.9)]
 )
