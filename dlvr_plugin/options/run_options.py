@@ -118,4 +118,7 @@ class ValidationOptions:
     @classmethod
     def from_section(cls, section: Mapping[str, Any]) -> 'ValidationOptions':
         """Create the options from a ``val`` section, ignoring the keys that belong to BasicSR."""
-        return cls(**{each.name: section[each.name] for each in fields(cls) if section.get(each.name) is not None})
+        given = {each.name: section[each.name] for each in fields(cls) if section.get(each.name) is not None}
+        if given.get('pbar') in (0, 1):  # BasicSR accepts numbers
+            given['pbar'] = bool(given['pbar'])
+        return cls(**given)

@@ -46,6 +46,7 @@ _MIN_KEY_SIMILARITY = 0.9  # for treating a key as a misspelling of another key
 _MIN_WORD_SIMILARITY = 0.6  # for treating one word of a key as a misspelling
 TEXT = Annotated[str, NOT_EMPTY]
 COUNT = Annotated[int, POSITIVE]
+_OFF_IF_FALSE = ('resume_state', 'resume_id', 'pixel_opt', 'perceptual_opt', 'ldl_opt', 'fix_flow', 'tsa_iter')
 _ANY_TEXT = Annotated[str, Length(0)]
 _KNOWN_PACKAGES = ('basicsr', 'dlvr_plugin', 'torch')  # in these packages, **kwargs would only hide misspelled keys
 _DOCUMENTED = {'bool': bool, 'int': int, 'float': float, 'str': TEXT, 'list': Sequence[Any], 'tuple': Sequence[Any]}
@@ -76,8 +77,17 @@ class Option:
             return check_type(value, self.type)
         except MismatchError as mismatch:
             advice = advise_on_missing(key) if value is None else ''
-            problems.append(Problem((*key, *mismatch.place), f'{mismatch}{advice}'))
+            problems.append(
+                Problem((*key, *mismatch.place), f'{mismatch}{advice}', is_loose=self._is_loose(value, key))
+            )
             return value
+
+    def _is_loose(self, value: Any, key: KeyPath) -> bool:
+        if key == ('val', 'suffix') or key[::2] == ('datasets', 'name'):  # BasicSR only formats them
+            return isinstance(value, (str, int, float))
+        if self.type is bool:
+            return value in (None, 0, 1)
+        return bool(key) and key[-1] in _OFF_IF_FALSE and value in ('', False)
 
     def json_schema(self, define: Define) -> JsonSchema:
         """Return the JSON Schema."""

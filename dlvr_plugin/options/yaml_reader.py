@@ -7,7 +7,7 @@ Anchors (``&name``), aliases (``*name``) and merge keys (``<<``) are supported.
 import itertools
 import re
 import unicodedata
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -62,6 +62,7 @@ class Problem:
     is_missing: bool = False
     is_harmless: bool = False  # True if the problem is only a warning
     check: Check | None = None  # the entry of allow that overrides it
+    is_loose: bool = False  # True for a value that BasicSR reads as intended, such as 1 for true
 
 
 def dotted(key: KeyPath) -> str:
@@ -120,6 +121,7 @@ class Document:
     name: str  # file name or other label for error messages
     value: Any  # aliases are copied, so no list or section is shared between two keys
     places: dict[KeyPath, str] = field(default_factory=dict)  # ``FILE:LINE``, or an entry of ``--force_yml``
+    anchors: Collection[KeyPath] = ()  # the top-level keys that contain the anchor of an alias under another one
 
     def place(self, key: KeyPath) -> str:
         """Return the source location of a key. For a missing key, return the location of its enclosing section."""
@@ -145,8 +147,8 @@ class Document:
             self.places.setdefault(key[:length], place)
 
 
-def read_file(path: str | Path) -> Document:
-    """Read an option file.
+def read_file(path: str | Path, *, is_script: bool = False) -> Document:
+    """Read an option file. BasicSR's scripts (``is_script``) also accept tuples, and duplicates that lose no value.
 
     Raises:
         OptionsError: The path is not a readable regular file, or the file is not a YAML mapping of plain values. The
@@ -158,7 +160,7 @@ def read_file(path: str | Path) -> Document:
             f'{path} does not exist.{nearest_beside(path)} Paths are relative to the current folder, {Path.cwd()}.'
         )
     content = read_regular(path, most_bytes=MOST_BYTES, error=OptionsError)
-    document = read_text(decode_options(content, path), str(path))
+    document = read_text(decode_options(content, path), str(path), is_script=is_script)
     if document.value is None:
         raise OptionsError(f'{path} is empty. Expected sections like datasets, network_g and path.')
     if not isinstance(document.value, dict):
@@ -173,7 +175,7 @@ def decode_options(content: bytes, path: str | Path) -> str:
     return decode_text(upgrade_option_file(content), path, OptionsError)
 
 
-def read_text(text: str, name: str, *, with_lines: bool = True) -> Document:
+def read_text(text: str, name: str, *, with_lines: bool = True, is_script: bool = False) -> Document:
     """Parse a YAML string. ``name`` identifies the source in error messages.
 
     Raises:
@@ -181,7 +183,7 @@ def read_text(text: str, name: str, *, with_lines: bool = True) -> Document:
     """
     check_limits(text, name, with_lines=with_lines)
     try:
-        return _Loader(text, name, with_lines).read_document()
+        return _Loader(text, name, with_lines, is_script).read_document()
     except yaml.MarkedYAMLError as error:
         mark: Any = error.problem_mark or error.context_mark
         problem = '. '.join(' '.join(part.split()) for part in (error.context, error.problem) if part)
@@ -233,10 +235,10 @@ def _find_excess(events: Iterable[Any]) -> tuple[int, str] | None:
     return None
 
 
-def reject_duplicates(text: str, name: str) -> None:
+def reject_duplicates(text: str, name: str, *, is_script: bool = False) -> None:
     """Raise DuplicateKeyError if a text within the limits repeats a key. Any tag and any invalid YAML passes."""
     with suppress(yaml.YAMLError):
-        loader = _Loader(text, name, with_lines=True)
+        loader = _Loader(text, name, with_lines=True, is_script=is_script)
         loader.reject_duplicates(loader.get_single_node())
 
 
@@ -265,18 +267,26 @@ def _nodes_in(node: yaml.Node | None) -> Iterator[yaml.Node]:
             yield from _nodes_in(child)
 
 
+def _find_anchors(root: yaml.Node) -> set[KeyPath]:
+    owners: dict[yaml.Node, str] = {}  # an alias is the same node as its anchor
+    entries = root.value if isinstance(root, yaml.MappingNode) else ()
+    nodes = ((name.value, node) for name, value in entries for node in _nodes_in(value))
+    return {(owners[node],) for name, node in nodes if owners.setdefault(node, name) != name}
+
+
 class _Loader(yaml.SafeLoader):
     """Builds plain values from the nodes that PyYAML has parsed, and records the location of each key."""
 
-    def __init__(self, text: str, source: str, with_lines: bool) -> None:
+    def __init__(self, text: str, source: str, with_lines: bool, is_script: bool) -> None:
         super().__init__(text)
-        self.document, self.with_lines = Document(source, None), with_lines
+        self.document, self.with_lines, self.is_script = Document(source, None), with_lines, is_script
 
     def read_document(self) -> Document:
         if (root := self.get_single_node()) is not None:
             self.reject_duplicates(root)
             for node in _nodes_in(root):
                 self._check(node)
+            self.document.anchors = _find_anchors(root)
             self.document.value = self._build(root, ())
         return self.document
 
@@ -288,10 +298,11 @@ class _Loader(yaml.SafeLoader):
 
     def reject_duplicates(self, root: yaml.Node | None) -> None:
         for section in (each for each in _nodes_in(root) if isinstance(each, yaml.MappingNode)):
-            seen: dict[object, yaml.Node] = {}
-            for name in (each for each, _ in section.value if isinstance(each, yaml.ScalarNode)):
+            seen: dict[object, tuple[yaml.Node, yaml.Node]] = {}
+            for name, value in (each for each in section.value if isinstance(each[0], yaml.ScalarNode)):
                 key = self._build_scalar(name) if name.tag == f'{_CORE}int' else name.value  # 1 and 01 are one key
-                if (first := seen.setdefault(key, name)) is not name:
+                first, earlier = seen.setdefault(key, (name, value))
+                if first is not name and not (self.is_script and repr(earlier) == repr(value)):
                     raise DuplicateKeyError(
                         f'{self._place(name)}: duplicate key {name.value}, first defined at {self._place(first)}. '
                         'Remove one of them.'
@@ -299,7 +310,7 @@ class _Loader(yaml.SafeLoader):
 
     def _check(self, node: yaml.Node) -> None:
         """Check the tag of a node, and the keys of a section."""
-        if node.tag not in _TAGS:
+        if node.tag not in _TAGS and not (self.is_script and node.tag == f'{_CORE}python/tuple'):
             raise self._error(
                 node,
                 f'the tag {node.tag.replace(_CORE, "!!")} is not allowed. Options may contain only strings, numbers, '

@@ -169,7 +169,7 @@ def describe_option_problems(argv: Sequence[str], failure: BaseException | None 
     if args.opt is None:
         return ''
     try:
-        document = read_file(args.opt)
+        document = read_file(args.opt, is_script=True)
         force(document, args.force_yml)
         if _may_use_plugin(document.value):
             num_gpu = None if gpus_of_run() else 0  # BasicSR runs with fewer GPUs, but not with none

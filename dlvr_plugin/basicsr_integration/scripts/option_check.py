@@ -1,6 +1,7 @@
 """Applies the option check of the ``dlvr`` commands under BasicSR's scripts, if the option file uses the plugin.
 
-A problem stops the run before any folder is created or archived. It is only a warning if custom code reads the option.
+A problem stops the run before any folder is created or archived. It is only a warning if custom code reads the option,
+or if BasicSR runs the file as its author intends.
 """
 
 import re
@@ -28,6 +29,7 @@ from dlvr_plugin.options.yaml_reader import (
     KeyPath,
     OptionsError,
     Problem,
+    dotted,
     force,
     read_file,
     reject_duplicates,
@@ -35,13 +37,20 @@ from dlvr_plugin.options.yaml_reader import (
     typed_sections,
     value_at,
 )
-from dlvr_plugin.runs.checks.option_values import find_problems, find_unread_options, refuse
+from dlvr_plugin.runs.checks.option_values import drop_anchors, find_problems, find_unread_options, refuse
 
 _CONTINUING = 'Continuing, because custom code may accept these options.'
+_ACCEPTED = "Continuing, because BasicSR's scripts accept these options."
+# The keys of earlier BasicSR versions, and of the models and datasets of HAT, Restormer and NAFNet.
+_LEFTOVERS = re.compile(
+    r'description|tile|path\.strict_load|train\.(use_grad_clip|mixing_augs)'
+    r'|val\.(window_size|rgb2bgr|use_image|max_minibatch|grids)'
+    r'|datasets\.\w+\.(use_flip|geometric_augs|mini_batch_sizes|iters|gt_sizes)'
+)
 
 
 def check_duplicates(given: CommandLine, *, uses_plugin: bool) -> list[str]:
-    """Raise an error for a duplicate key, or return a warning if no class of the plugin is named anywhere.
+    """Raise an error for a duplicate key, or return a warning if no value is lost or no class of the plugin is named.
 
     The parsed options do not suffice, because the value that was lost may be the one that uses the plugin.
     """
@@ -50,7 +59,7 @@ def check_duplicates(given: CommandLine, *, uses_plugin: bool) -> list[str]:
     except DuplicateKeyError as error:
         words = {getattr(each, 'value', None) for each in yaml.parse(given.text, yaml.SafeLoader)}
         if uses_plugin or any(name in words and is_of_plugin(each) for kind in REGISTRIES for name, each in kind):
-            raise
+            reject_duplicates(given.text, given.file, is_script=True)
         return [str(error)]
     return []
 
@@ -98,26 +107,45 @@ def check_script_options(
     except (ImportError, AttributeError) as error:  # a partial installation, or a fork without some classes
         return unchecked, [f'The options are not checked: {explain_missing_package(error) or error}']
     unread = find_unread_options(document, is_train=is_train)
+    if document.anchors and is_known_code(pipeline) and _is_of_known_classes(opt, ()):
+        problems = drop_anchors(document, problems, opt, checked)
+    accepted = [each for each in problems if _is_accepted(opt, document, each)]
+    problems = [each for each in problems if each not in accepted]
     is_known = bool(problems or unread) and is_known_code(pipeline)
     refuse(document, [each for each in problems if _is_certain(opt, each, is_known_script=is_known)])
     warnings = unread if is_known and _is_of_known_classes(opt, ()) else []
-    try:
-        refuse(document, problems)
-    except OptionsError as error:
-        warnings.append(f'{_CONTINUING} {error}')
+    for reason, found in ((_CONTINUING, problems), (_ACCEPTED, accepted)):
+        try:
+            refuse(document, found)
+        except OptionsError as error:
+            warnings.append(f'{reason} {error}')
     return TolerantOptions(document, checked), warnings
 
 
 def _read(file: str, forced: Sequence[str], opt: Mapping[str, Any]) -> Document:
     """Read the options again with their lines. An override that is not YAML for BasicSR keeps BasicSR's value."""
-    document = read_file(file)
+    document = read_file(file, is_script=True)
     for entry in forced:
-        if re.fullmatch(r'[^=]*=\s*(\[.*|none|true|false)\s*|(name|val:suffix)=.*', entry, re.IGNORECASE):
+        if re.fullmatch(r'(?i)[^=]*=\s*(\[.*|none|true|false|no|off)\s*|(name|val:suffix|.*_tmpl)=.*', entry):
             key = split_key(entry.partition('=')[0], document.value)
             document.set(key, plain(value_at(opt, key)), f'--force_yml {entry}')
         else:
             force(document, [entry])
     return document
+
+
+def _is_accepted(opt: Mapping[str, Any], document: Document, problem: Problem) -> bool:
+    """Return True for a problem that only the stricter ``dlvr`` commands have."""
+    key = problem.key
+    if problem.check == 'unknown_options':
+        is_derived = key[0] == 'datasets' and key[-1] in ('scale', 'phase')  # the parser overwrites these
+        return (
+            value_at(opt, key) == value_at(document.value, key)
+            if is_derived
+            else bool(_LEFTOVERS.fullmatch(dotted(key)))
+        )
+    is_unordered = key[-1] == 'milestones' and isinstance(value_at(opt, key), (list, tuple))
+    return problem.check is None and (problem.is_loose or is_unordered or (key[0] == 'logger' and not opt['is_train']))
 
 
 def _is_certain(opt: Mapping[str, Any], problem: Problem, *, is_known_script: bool) -> bool:

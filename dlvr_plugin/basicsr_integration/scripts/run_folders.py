@@ -64,7 +64,7 @@ def apply_given_root(opt: dict[str, Any], file: str, forced: list[str]) -> None:
     """Restore the user's ``path.experiments_root`` or ``path.results_root``, which BasicSR <= 1.4.2 overwrites."""
     key, given = 'experiments_root' if opt['is_train'] else 'results_root', None
     with suppress(UserError):  # a fork's file may use YAML features that only the fork's loader accepts
-        document = read_file(file)
+        document = read_file(file, is_script=True)
         force(document, forced)
         given = (document.value.get('path') or {}).get(key)
     if not isinstance(given, str):
@@ -79,7 +79,7 @@ def apply_given_root(opt: dict[str, Any], file: str, forced: list[str]) -> None:
 
 @contextmanager
 def following_inputs(opt: dict[str, Any], args: Any) -> Iterator[None]:
-    """Surround the archiving of an earlier run, and point the inputs in its folder, and ``args.opt``, to the archive.
+    """Surround the archiving of an earlier run, and point the input files in its folder, also ``args.opt``, to it.
 
     Raises:
         InvalidValueError: An input cannot follow. Nothing has been moved.
@@ -98,7 +98,9 @@ def following_inputs(opt: dict[str, Any], args: Any) -> Iterator[None]:
     if opt['dist']:
         dist.broadcast_object_list(archives)
     for each in inputs:
-        if archives[0] is not None and (moved := archives[0].absolute() / each.inside).exists():
+        if (
+            archives[0] is not None and (moved := archives[0].absolute() / each.inside).is_file()
+        ):  # a folder may be an output
             each.section[each.name] = str(moved)
 
 

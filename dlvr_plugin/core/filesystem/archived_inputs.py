@@ -42,9 +42,10 @@ def _inputs_in(section: Any, key: str, folder: Path) -> Iterator[Input]:
 
 
 def reject_inputs(inputs: Iterable[Input], *, can_follow: bool = True) -> None:
-    """Raise InvalidValueError for data, which is read until the run ends, and without ``can_follow`` for any input."""
+    """Raise InvalidValueError for data, which is read until the run ends, and without ``can_follow`` for any file."""
     for each in inputs:
-        if (each.key.startswith('datasets.') or not can_follow) and os.path.exists(each.folder / each.inside):
+        path = each.folder / each.inside
+        if (each.key.startswith('datasets.') and os.path.exists(path)) or (not can_follow and os.path.isfile(path)):
             raise InvalidValueError(
                 f'{each.key}: {each.section[each.name]} is inside {each.folder}, which a new run of the same name '
                 'renames. Give this run a different name.'

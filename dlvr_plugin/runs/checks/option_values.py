@@ -3,7 +3,7 @@
 import os
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
-from itertools import pairwise
+from itertools import pairwise, product
 from typing import Any
 
 from dlvr_plugin.core.known_code import is_known_code
@@ -34,7 +34,7 @@ def find_problems(
         (for example, ``!!float 5e3`` to an integer), and ``~`` in paths is expanded to the home directory.
     """
     checked, problems = check_types(opt, is_train=is_train)
-    if all(each.check for each in problems):  # the types are valid, and a run may continue with unknown keys
+    if all(each.check or each.is_loose for each in problems):  # a run may continue with these
         problems += [Problem(key, message) for key, message in _find_wrong_numbers(checked, num_gpu)]
         problems += [Problem(key, message, check='ignored_options') for key, message in _find_ignored(checked)]
         problems += [*find_loop_arguments(checked), *find_certain_conflicts(checked), *find_switched_off(checked)]
@@ -192,8 +192,16 @@ def find_warnings(document: Document, *, is_train: bool) -> list[str]:
 def check_options(document: Document, *, is_train: bool, num_gpu: int | None = None) -> dict[str, Any]:
     """Return the options of a parsed file cast to their declared types, or raise OptionsError with all problems."""
     checked, problems = find_problems(document.value, is_train=is_train, num_gpu=num_gpu)
-    refuse(document, problems)
+    refuse(document, drop_anchors(document, problems, checked))
     return checked
+
+
+def drop_anchors(document: Document, problems: Sequence[Problem], *options: dict[str, Any]) -> list[Problem]:
+    """Remove the unknown top-level keys that define anchors from ``options``, and return the other problems."""
+    anchors = [each for each in problems if each.check == 'unknown_options' and each.key in document.anchors]
+    for each, opt in product(anchors, options):  # a loss there would seem to be unused
+        opt.pop(str(each.key[0]), None)
+    return [each for each in problems if each not in anchors]
 
 
 def refuse(document: Document, problems: Sequence[Problem]) -> None:
