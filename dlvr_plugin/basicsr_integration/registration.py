@@ -3,7 +3,6 @@
 ``import dlvr_plugin`` imports this module, so everything that needs PyTorch or BasicSR is imported inside a function.
 """
 
-import filecmp
 import importlib
 import logging
 import sys
@@ -18,6 +17,7 @@ from dlvr_plugin.basicsr_integration.bug_fixes import (
     install_data_patches,
     patches_by_default,
 )
+from dlvr_plugin.basicsr_integration.hidden_fork import warn_of_hidden_fork
 from dlvr_plugin.basicsr_integration.import_hook import BasicSRFinder
 from dlvr_plugin.basicsr_integration.patches import moved_names
 from dlvr_plugin.core.program import garbage_collection_paused, is_dlvr_command
@@ -48,7 +48,7 @@ def register(package: str = 'basicsr') -> None:
     from dlvr_plugin.basicsr_integration.patches import loss_states, name_conflicts, script_start
     from dlvr_plugin.core.registries import HAS_REGISTRIES
 
-    _warn_of_hidden_fork(Path.cwd())
+    warn_of_hidden_fork(Path.cwd())
     if is_patching := patches_by_default():
         loss_states.install()
     elif not is_dlvr_command():
@@ -187,36 +187,3 @@ class _RegisteringSpec(ModuleSpec):
         super().__setattr__(name, value)
         if name == '_initializing' and not value and self.name in sys.modules:
             _register_after_imports()
-
-
-@cache
-def _warn_of_hidden_fork(folder: Path) -> None:
-    """Warn if an installed BasicSR, which is one of the plugin's requirements, hides the fork that a user runs."""
-    script_folder = _script().parent
-    if problem := _describe_hidden(script_folder if script_folder.name == 'basicsr' else folder.resolve() / 'basicsr'):
-        # Avoid get_root_logger, because its first call determines whether the run gets a log file.
-        logging.getLogger('basicsr').warning(f'dlvr_plugin: {problem}')
-
-
-def describe_hidden_script() -> str:
-    """Return the problem if the running script is inside a fork or beside it, but another BasicSR runs, or ''."""
-    script = _script()
-    forks = (script.parent / 'basicsr', *(each for each in script.parents[:2] if each.name == 'basicsr'))
-    return next(filter(None, map(_describe_hidden, forks)), '') if script.is_file() else ''
-
-
-def _script() -> Path:
-    return Path(getattr(sys.modules['__main__'], '__file__', None) or '.').resolve()
-
-
-def _describe_hidden(fork: Path) -> str:
-    used = [Path(each).resolve() for each in getattr(sys.modules.get('basicsr'), '__path__', ())]
-    if not used or fork.resolve() in used or not any(fork.glob('*.py')):
-        return ''
-    files = [each.relative_to(fork) for each in fork.rglob('*.py') if each.name != 'version.py']
-    if not any(filecmp.cmpfiles(fork, used[0], files, shallow=False)[1:]):  # pip has installed a copy of it
-        return ''
-    return (
-        f'{fork} is not used, because BasicSR was imported from {used[0]}. To use your copy, make sure that '
-        f'{fork / "__init__.py"} exists, even if empty, and run pip install --no-deps -e {fork.parent}.'
-    )

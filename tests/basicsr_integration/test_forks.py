@@ -7,7 +7,7 @@ import pytest
 import torch
 from basicsr.data.data_util import generate_frame_indices
 
-from dlvr_plugin.basicsr_integration.registration import _warn_of_hidden_fork
+from dlvr_plugin.basicsr_integration.hidden_fork import warn_of_hidden_fork
 from dlvr_plugin.ops.frame_windows import window_indices
 from tests.basicsr_integration.conftest import INSTALLED
 from tests.conftest import make_clip
@@ -238,5 +238,5 @@ def test_fork_without_registries_stops_at_an_unused_loss(old_fork, python):
 
 def test_fresh_checkout_of_basicsr_is_not_sent_to_pythonpath(old_fork, host_log):
     (old_fork / '__init__.py').write_text('from .version import __version__')
-    _warn_of_hidden_fork(old_fork.parent)
+    warn_of_hidden_fork(old_fork.parent)
     assert f'pip install --no-deps -e {old_fork.parent}' in host_log[-1]  # which generates version.py

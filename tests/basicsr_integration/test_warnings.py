@@ -55,10 +55,10 @@ def test_realesrgan_dataset_warns_and_replaces_an_unreadable_image(clip_root, mo
             dataset[0]
 
 
-def test_resumed_wandb_run_causes_a_warning(monkeypatch, host_log):
-    monkeypatch.setitem(sys.modules, 'wandb', Mock())
+def test_wandb_run_is_resumed_by_its_id(monkeypatch):
+    monkeypatch.setitem(sys.modules, 'wandb', wandb := Mock())
     init_wandb_logger({'name': 'a', 'logger': {'wandb': {'project': 'b', 'resume_id': 'xyz'}}})
-    assert 'id=xyz' in host_log[0]
+    assert wandb.init.call_args.kwargs['id'] == 'xyz'
 
 
 @pytest.mark.parametrize(('pixel', 'learned', 'count'), [(1, 1, 1), (0.5, 1, 1), (0.005, 1, 0), (1, 200, 0), (1, 0, 0)])

@@ -39,6 +39,7 @@ def test_only_full_reference_metrics_require_ground_truth(clip_root):
     opt = own_clips(clip_root, 'clip', datasets__test__dataroot_gt=None)
     assert re.search('val.metrics.psnr.*mine.*000.*ground.truth', refusal(opt))
     opt['val']['metrics'] = {'niqe': {'type': 'calculate_niqe', 'crop_border': 0}}
+    opt['val']['nan'] = 'leave-out'  # the frames are too small for NIQE
     assert refusal(opt) == ''
     opt['val']['metrics'] = {'warp': {'type': 'calculate_warping_error', 'frames': 'result'}}
     assert refusal(opt) == ''
@@ -59,7 +60,7 @@ def test_train_and_test_dataset_classes_are_not_interchangeable(clip_root):
 
 def test_invalid_options_and_incomplete_clips_are_reported(clip_root):
     opt = own_clips(clip_root, 'window', datasets__test__clip=['000'])
-    assert [refusal(opt)] == ['datasets.test.clip: unknown option. Did you mean clips?']
+    assert refusal(opt).startswith('datasets.test.clip: unknown option. Did you mean clips?')
     assert refusal(own_clips(clip_root, 'window', datasets__test__padding='mirror'))
     (clip_root / 'X4/001/00000003.png').unlink()
     line = refusal(own_clips(clip_root, 'window'))

@@ -113,7 +113,7 @@ def test_warns_when_clip_folder_contains_unrelated_images(host_log, capsys):
     Path('tiles/hr').mkdir(parents=True)
     for seed in range(8):
         cv2.imwrite(f'tiles/hr/{seed}.png', photograph((64, 64), seed))
-    assert new('--gt', 'tiles') == 0
+    assert new('--gt', 'tiles', '--val-clips', 'hr') == 0
     assert any('unrelated images' in line for line in host_log)
     for root, is_warned in (('tiles', True), ('GT', False)):
         assert main(['data', 'check', root, '--jobs', '1']) == 0

@@ -22,9 +22,9 @@ from typing import Any
 from weakref import WeakKeyDictionary
 
 from dlvr_plugin.basicsr_integration.bug_fixes import bug_fixes, fix_bugs
+from dlvr_plugin.basicsr_integration.hidden_fork import describe_hidden_script
 from dlvr_plugin.basicsr_integration.patch import log_skipped
 from dlvr_plugin.basicsr_integration.patches import loss_states, speedups, unused_losses
-from dlvr_plugin.basicsr_integration.registration import describe_hidden_script
 from dlvr_plugin.basicsr_integration.scripts.command_line import (
     CommandLine,
     TolerantOptions,

@@ -23,7 +23,7 @@ def reject_together(opt: Mapping[str, Any], found: list[Mistake]) -> list[str]:
     All processes must call this.
     """
     gathered: list[Any] = [found]
-    if dist.is_initialized():
+    if opt.get('dist') and dist.is_initialized():
         gathered *= dist.get_world_size()
         dist.all_gather_object(gathered, found)
     mistakes: list[Mistake] = list(dict.fromkeys(each for own in gathered for each in own))

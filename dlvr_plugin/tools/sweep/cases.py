@@ -64,7 +64,7 @@ class ChangedOptions:
     """
 
     def __init__(self, base: Document, name: str, folders: Mapping[str, str], seed: int | None = None) -> None:
-        self.document = Document(name, copy.deepcopy(base.value), dict(base.places))
+        self.document = Document(name, copy.deepcopy(base.value), dict(base.places), anchors=base.anchors)
         self.awaited: list[tuple[KeyPath, str]] = []
         self._folders, self._seed = folders, seed
 

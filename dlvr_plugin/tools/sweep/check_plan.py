@@ -92,7 +92,7 @@ def _check_options(plan: Plan, options: ChangedOptions, *, is_train: bool, is_tr
     Input files that do not exist yet are skipped if a prerequisite run, such as pretraining, will create them.
     """
     source = options.document
-    document = Document(source.name, copy.deepcopy(source.value), source.places)
+    document = Document(source.name, copy.deepcopy(source.value), source.places, anchors=source.anchors)
     load_classes_of(document)
     roots = [key for key in ('experiments_root', 'results_root') if value_at(document.value, ('path', key))]
     refuse(document, [Problem(('path', key), 'is not supported in a sweep. Set DLVR_ROOT instead.') for key in roots])

@@ -107,6 +107,8 @@ def test_flow_rate_without_fix_flow_is_an_error():
     opt = read(CLIPS_GAN).value
     opt['train']['fix_flow'] = None
     assert errors_of(opt) == [('train.lr_flow', IGNORED)]
+    opt['train']['lr_flow'] = 0  # as in BasicSR's own file
+    assert errors_of(opt) == []
 
 
 @pytest.mark.parametrize(('changes', 'key'), [*WARNINGS, *((each, None) for each in VALID)])

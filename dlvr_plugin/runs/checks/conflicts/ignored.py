@@ -74,6 +74,6 @@ def _find_options_of_stock_models(setup: Setup) -> Iterator[Problem]:
         if fix_flow and rate is None:
             message = f'is {fix_flow}, which requires lr_flow. Set the learning rate of the flow network in lr_flow.'
             yield Problem(('train', 'fix_flow'), message)
-        elif not fix_flow and rate is not None and number(rate) != number(setup.train('optim_g', 'lr')):
+        elif not fix_flow and rate and number(rate) != number(setup.train('optim_g', 'lr')):
             message = f'is {rate}, but has no effect without fix_flow. Remove it, or set fix_flow: 2.'
             yield Problem(('train', 'lr_flow'), message, check='ignored_options')
