@@ -128,9 +128,9 @@ def test_preparation_resumes_after_corrupt_source_is_fixed(clip_root, target):
     assert len((partial / '.journal.jsonl').read_text().splitlines()) == 7 + 5
     bad.write_bytes(good)
     read = []
-    original = ClipStore.read_bytes
+    original = ClipStore.read
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(ClipStore, 'read_bytes', lambda *args: read.append(args[1:3]) or original(*args))
+        patch.setattr(ClipStore, 'read', lambda *args, **kwargs: read.append(args[1:3]) or original(*args, **kwargs))
         prepare_store(clip_root / 'GT', clip_root / target)
     assert len(read) >= 21 - 12
     assert len([clip for clip, _ in read if clip.name == '000']) <= 2  # read only to estimate the PNG size
