@@ -205,6 +205,11 @@ class FrameEncoder:
         return _frame_of_planes([round_codes(plane, self.bit_depth) for plane in fine], self.pixel_format)
 
 
+def in_format(frame: VideoFrame, pixel_format: str) -> VideoFrame:
+    """Convert a frame. ``frame.reformat`` keeps threads, for which a forked worker would wait forever."""
+    return VideoReformatter().reformat(frame, format=pixel_format, threads=1)
+
+
 def may_be_transparent(frame: VideoFrame) -> bool:
     """Return True if the pixel format of a frame has an alpha channel or a palette."""
     return frame.format.has_palette or any(component.is_alpha for component in frame.format.components)
@@ -214,7 +219,7 @@ def opacity_of(frame: VideoFrame) -> np.ndarray | None:
     """Return the opacity of a frame as float32 (h, w, 1) in [0, 1], or None if the frame is opaque."""
     if not may_be_transparent(frame):
         return None
-    alpha = frame.to_ndarray(format='rgba')[..., 3:]
+    alpha = in_format(frame, 'rgba').to_ndarray()[..., 3:]
     return alpha / np.float32(255) if alpha.min() < 255 else None
 
 

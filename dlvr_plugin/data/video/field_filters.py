@@ -12,6 +12,7 @@ from av.filter import Graph
 from av.video.frame import VideoFrame
 from av.video.plane import VideoPlane
 
+from dlvr_plugin.data.video.color import in_format
 from dlvr_plugin.data.video.reading import FieldOrder
 
 _MATCHABLE = ('yuv420p', 'yuv422p', 'yuv444p', 'yuv411p', 'yuv410p')  # the pixel formats that fieldmatch can analyze
@@ -41,7 +42,7 @@ def match_fields(frames: Iterable[Timed], order: FieldOrder | None) -> Iterator[
     def analyzed() -> Iterator[Timed]:
         for each in frames:
             is_matchable = each.frame.format.name in _MATCHABLE
-            originals.append((each.frame, each.frame if is_matchable else each.frame.reformat(format='yuv422p')))
+            originals.append((each.frame, each.frame if is_matchable else in_format(each.frame, 'yuv422p')))
             yield each._replace(frame=originals[-1][1])
 
     for each, (woven,) in run_filter(analyzed(), 'fieldmatch', f'order={order or "auto"}:combmatch=full', outputs=1):
@@ -63,7 +64,7 @@ def _weave_like(woven: VideoFrame, candidates: Sequence[tuple[VideoFrame, VideoF
         frame, _ = min(
             candidates, key=lambda pair: np.count_nonzero(_rows(pair[1].planes[0])[rows, : woven.width] != luma[rows])
         )
-        for target, source in zip(result.planes, frame.reformat(format=name).planes, strict=True):
+        for target, source in zip(result.planes, in_format(frame, name).planes, strict=True):
             length = min(target.line_size, source.line_size)
             _rows(target)[rows, :length] = _rows(source)[rows, :length]
     return result
@@ -91,7 +92,7 @@ def run_filter(
         frame = None
         if each is not None:
             waiting.append(each)
-            frame = each.frame.reformat(format=form.name)
+            frame = in_format(each.frame, form.name)
             frame.pts, frame.time_base = number, tick
         graph.vpush(frame)
         while True:

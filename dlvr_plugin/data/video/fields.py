@@ -17,6 +17,7 @@ from av.video.frame import VideoFrame
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import FieldMode
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.data.video.color import in_format
 from dlvr_plugin.data.video.field_filters import Timed, deinterlace_fields, match_fields
 from dlvr_plugin.data.video.interlacing import sample_frames
 from dlvr_plugin.data.video.probe import VideoInfo, announced_rate, open_video
@@ -178,7 +179,7 @@ def _progressive(frames: Iterable[Timed], order: FieldOrder | None) -> Iterator[
 
 
 def _view(frame: VideoFrame) -> np.ndarray:
-    return _shrink(frame.to_ndarray(format='gray').astype(np.float32), _SHRINK)
+    return _shrink(in_format(frame, 'gray').to_ndarray().astype(np.float32), _SHRINK)
 
 
 def _change(first: np.ndarray, second: np.ndarray) -> float:

@@ -11,6 +11,7 @@ import numpy as np
 from av.video.frame import VideoFrame
 
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.data.video.color import in_format
 from dlvr_plugin.data.video.decoder import decode_video
 from dlvr_plugin.data.video.field_filters import Timed, deinterlace_fields
 from dlvr_plugin.data.video.probe import VideoInfo, open_video
@@ -121,7 +122,7 @@ def _decode_some(info: VideoInfo, start: int | None, count: int, *, nearby: bool
 
 def luma_of(frame: VideoFrame | np.ndarray) -> np.ndarray:
     """Return all rows and some columns of a frame's luma, or of the green channel of an RGB image."""
-    luma = frame[..., 1] if isinstance(frame, np.ndarray) else frame.to_ndarray(format='gray')
+    luma = frame[..., 1] if isinstance(frame, np.ndarray) else in_format(frame, 'gray').to_ndarray()
     return luma[:, :: -(-luma.shape[1] // _MOST_COLUMNS)].astype(np.float32)
 
 
