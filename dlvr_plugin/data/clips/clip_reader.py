@@ -18,7 +18,8 @@ from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.data.clips.clip_folders import common_suffix, find_videos, list_below, log_once
 from dlvr_plugin.data.clips.clip_store import ClipStore
-from dlvr_plugin.data.clips.provenance import find_restored, log_restored, not_named
+from dlvr_plugin.data.clips.provenance import find_restored, is_restored, log_restored, not_named
+from dlvr_plugin.data.clips.transparency import on_black, read_opacity
 from dlvr_plugin.data.video.reading import VideoReading
 
 if TYPE_CHECKING:
@@ -171,9 +172,16 @@ class ClipReader:
         return [sha256(self.store.read_bytes(self.store.clips[clip], index)).hexdigest() for index in indices]
 
     def check_frames(self, clips: Iterable[str]) -> None:
-        """Check the image headers and raise DataError if a frame cannot be losslessly converted to 8-bit RGB."""
+        """Check the image headers and raise DataError if ``read_frames`` would reject a frame's format."""
         if self.store:
-            self.store.check_frames(self.store.clips[clip] for clip in clips)
+            self.store.check_frames(self.store.clips[clip] for clip in clips if not self._is_restored(clip, 0))
+
+    def _is_restored(self, clip: str, index: int) -> bool:
+        return self.store is not None and is_restored(self.root / self.store.clips[clip].frames[index])
+
+    def hides_pixels(self, clip: str) -> bool:
+        """Return True if a clip is a video with a crop in its container, or with transparent pixels."""
+        return clip in self.videos and self._source(clip).hides_pixels
 
     def where(self, clip: str, index: int) -> str:
         """Return the location of a frame for use in error messages."""
@@ -183,6 +191,9 @@ class ClipReader:
 
     def read_frames(self, clip: str, start: int = 0, stop: int | None = None) -> Iterator[np.ndarray]:
         """Yield the images (h, w, 3), BGR, uint8, of a clip from ``start`` (inclusive) to ``stop`` (exclusive).
+
+        The frames of ``dlvr restore`` are read like videos: with 8 bits, and with black in transparent areas.
+        Other 16-bit frames may use only a part of their range.
 
         Raises:
             DataError: A frame is corrupt, has 16 bits per channel or transparent pixels, or has changed since
@@ -200,7 +211,11 @@ class ClipReader:
         content = store.read_bytes(store.clips[clip], index)
         if clip in self._digests:
             self._check_unchanged(clip, index, sha256(content).hexdigest())
-        return store.decode(content, store.clips[clip], index, strict=True)
+        losses: list[str] = []
+        image = store.decode(content, store.clips[clip], index, on_loss=losses.append)
+        if losses and not self._is_restored(clip, index):
+            raise DataError(f'{self.where(clip, index)} {losses[0]}. {store.how_to_convert}')
+        return on_black(image, read_opacity(content, self.where(clip, index))) if losses else image
 
     def _check_unchanged(self, clip: str, index: int, digest: str) -> None:
         if digest != self._digests[clip][index]:

@@ -127,15 +127,15 @@ def _encoder_of(path: Path) -> str | None:
 def find_restored(root: Path) -> tuple[list[Path], bool]:
     """Return the videos, images and frame folders that ``dlvr restore`` wrote, and whether ``root`` has other clips."""
     if not os.path.isdir(root):
-        return [root] * _is_restored(root), False
+        return [root] * is_restored(root), False
     restored: list[Path] = []
     others: list[Path] = []
     for folder in walk_sources(root):
         found: list[Path] = []
         for names in _group_files(folder, is_top=folder.path == root):
-            if _is_restored(first := folder.path / min(names)):
+            if is_restored(first := folder.path / min(names)):
                 for path in folder.paths(*names):
-                    (found if path == first or _is_restored(path) else others).append(path)
+                    (found if path == first or is_restored(path) else others).append(path)
             else:
                 others.append(first)
         is_clip = folder.path != root and not folder.videos and 0 < len(found) == len(folder.images)
@@ -157,7 +157,8 @@ def _group_files(folder: Folder, *, is_top: bool) -> Iterator[list[str]]:
     yield from groups.values()
 
 
-def _is_restored(path: Path) -> bool:
+def is_restored(path: Path) -> bool:
+    """Return True for a video or an image that ``dlvr restore`` wrote."""
     may_have_mark = path.suffix.lower() in ('.png', *VIDEO_SUFFIXES)
     return may_have_mark and os.path.isfile(path) and read_mark(path) is not None
 
