@@ -45,6 +45,7 @@ from dlvr_plugin.data.clips.lmdb_records import (
     open_lmdb,
     prefetch,
 )
+from dlvr_plugin.data.clips.transparency import read_opacity
 
 _MOST_HEADERS, _MOST_DECODED = 10_000, 50  # the maximum numbers of frames that are checked before a run
 _HEADER = 2**12  # the number of bytes that are read to parse a record's image header
@@ -278,6 +279,12 @@ class ClipStore:
                 with_alpha.append((clip, index))
         for clip, index in with_alpha[:: -(-len(with_alpha) // _MOST_DECODED) or 1]:
             self.read(clip, index, strict=True)
+
+    def starts_transparent(self, clip: Clip) -> bool:
+        """Return True if the first frame of a clip is a file with transparent pixels."""
+        channels = None if self.is_lmdb else self._read_channels(clip, 0)
+        has_alpha = channels is not None and channels.has_alpha
+        return has_alpha and read_opacity(self.read_bytes(clip, 0), self._source(clip, 0)) is not None
 
     def _read_channels(self, clip: Clip, index: int) -> Channels | None:
         """Return the channel information from a frame's header, or None if the header cannot be read."""

@@ -18,6 +18,7 @@ from dlvr_plugin.data.clips.transparency import on_black, read_opacity
 from dlvr_plugin.data.degradations import Degradation
 from dlvr_plugin.data.preparation.items import (
     SAMPLED_FRAMES,
+    VISIBLE,
     Item,
     Processing,
     SourceEnd,
@@ -37,7 +38,7 @@ def read_visible(store: ClipStore, clip: Clip, index: int, *, strict: bool = Fal
     """Read a frame like ``ClipStore.read``, with black in place of the colors that its transparency hides."""
     content = store.read_bytes(clip, index)
     opacity = None if is_raw(content) else read_opacity(content, store.where(clip, index))
-    return on_black(store.decode(content, clip, index, strict=strict), opacity)
+    return on_black(store.read(clip, index, strict=strict), opacity)
 
 
 class ClipFrames(Dataset[list[Item]]):
@@ -98,6 +99,8 @@ class ClipFrames(Dataset[list[Item]]):
                 raise DataError(f'The name of {clip.frames[index]!r} in {self.store.root} has a line break. Rename it.')
             self._frames[key] = (clip, index)
         of_files = [file_stamp(self.store.root / ('data.mdb' if self.store.is_lmdb else file)) for file in clip.frames]
+        if self.lossy and self.store.starts_transparent(clip):
+            of_files = [stamp + VISIBLE for stamp in of_files]
         if isinstance(blur := self.processing.degradation, Degradation) and blur.radius:  # neighbors are averaged
             windows = (blur.window(index, len(keys)) for index in range(len(keys)))
             of_files = [short_digest(of_files[each] for each in window) for window in windows]
@@ -168,8 +171,7 @@ class _Part(NamedTuple):
 
 
 def _stamp_of(name: str, video: VideoSource) -> str:
-    visible = '+visible' * video.hides_pixels  # an unfinished dataset must not keep frames that show those pixels
-    return f'{name}{video.path.suffix} {file_stamp(video.path)}{visible}{CUT_DETECTION}'
+    return f'{name}{video.path.suffix} {file_stamp(video.path)}{VISIBLE * video.hides_pixels}{CUT_DETECTION}'
 
 
 class VideoFrames(IterableDataset[list[Item]]):

@@ -15,6 +15,7 @@ from dlvr_plugin.data.clips.store_writer import EncodedFrame, encode_frame
 from dlvr_plugin.data.degradations import Degradation, degrade_images
 from dlvr_plugin.data.realistic.degradation import StoredCopy
 
+VISIBLE = '+visible'  # marks a source that was read without its cropped and transparent pixels, unlike up to 0.11
 SAMPLED_FRAMES = 5  # number of frames used to estimate the PNG compression ratio
 
 

@@ -30,7 +30,7 @@ from dlvr_plugin.data.clips.provenance import (
     skip_restored,
 )
 from dlvr_plugin.data.clips.store_writer import short_digest, stamp_files
-from dlvr_plugin.data.preparation.items import safe_name
+from dlvr_plugin.data.preparation.items import VISIBLE, safe_name
 
 
 @dataclass(frozen=True)
@@ -136,7 +136,18 @@ class SourceFiles:
         """Return the ``SOURCE_FILES`` entry of a dataset that was built after this object was created."""
         digests = self.digests(list(self._files))
         # A clip that changed during the build gets no digest, because the dataset may contain either version.
-        return {name: f'{stamp} {digests[name] * (stamp == self._stamp(name))}' for name, stamp in self.stamps.items()}
+        return {
+            name: f'{stamp} {VISIBLE} {digests[name] * (stamp == self._stamp(name))}'
+            for name, stamp in self.stamps.items()
+        }
+
+    def hides_pixels(self, name: str) -> bool:
+        """Return True if a clip is cropped by its container, or is transparent."""
+        if self.store:
+            return self.store.starts_transparent(self.store.clips[name])
+        from dlvr_plugin.data.video.source import VideoSource
+
+        return VideoSource(self.videos[name].path, allow_hdr=True).hides_pixels
 
     def find_changes(self, recorded: Mapping[str, str]) -> dict[str, list[str]]:
         """Return the clips that were added or removed since ``record``, or else the clips that were changed."""
@@ -166,7 +177,11 @@ def compare_source(root: Path, source: Path | None = None) -> Doubt | None:
         return Doubt('unverified', f'cannot be verified, because its source {source} no longer exists.')
     try:
         without = skip_restored(source, description[SOURCE_FILES], description.get('exclude_clips', ()))
-        changes = SourceFiles(source, description, without).find_changes(description[SOURCE_FILES])
+        files = SourceFiles(source, description, without)
+        changes = files.find_changes(recorded := description[SOURCE_FILES])
+        if not changes and (shown := [n for n in recorded if VISIBLE not in recorded[n] and files.hides_pixels(n)]):
+            what = f'is out of date: it shows cropped or transparent pixels of {list_some(shown, 3)}. {REBUILD}'
+            return Doubt('stale', what)
     except DataError as error:
         return Doubt('stale', f'is out of date, because its source has changed: {error} {REBUILD}')
     if not changes:

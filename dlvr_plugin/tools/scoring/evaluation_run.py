@@ -191,7 +191,9 @@ class EvaluationRun:
             {clip: digest_of(found[clip]) if found else None for clip in self.clips} for found in (gt_hashes, lq_hashes)
         )
         digests = {(name, clip): digest_of(hashes[name][clip]) for name, clip in product(self.results, self.clips)}
-        conversions = self._describe_conversions().items()
+        conversions = [*self._describe_conversions().items()]
+        if any(each.hides_pixels(clip) for each in self._named.values() for clip in self.clips):
+            conversions.append(('pixels', 'visible'))  # releases up to 0.11 have also scored the hidden ones
         for metric, spec in self.specs.items():
             how = {
                 'settings': spec.effective(self.protocol.settings_of(spec)),
