@@ -37,8 +37,8 @@ class _Files(NamedTuple):
 
 def check_files(opt: Mapping[str, Any], options: Mapping[str, Any], dataset: Any) -> None:
     """Reject one of BasicSR's unmodified datasets if a file that it can sample does not exist."""
-    kind, backend = type(dataset).__name__, options['io_backend']['type']
-    if kind not in _LISTERS or backend not in ('disk', 'lmdb'):
+    kind = type(dataset).__name__
+    if kind not in _LISTERS or (backend := options['io_backend']['type']) not in ('disk', 'lmdb'):
         return
     if files := _find_absent(options, _LISTERS[kind](options, dataset)):
         problem = f'{files.folder} lacks the files {list_some(files.names, _MOST_NAMED)}'
@@ -55,7 +55,8 @@ def _find_absent(options: Mapping[str, Any], needed: Iterable[_Files]) -> _Files
     try:
         for files in needed:
             if files.option not in finders:
-                if not (root := Path(options[files.option])).is_dir():
+                # The absolute paths of a list need no root.
+                if not (root := Path(options[files.option])).is_dir() and not _is_outside(files, root):
                     raise DataError(describe_invalid_root(root))
                 is_lmdb = options['io_backend']['type'] == 'lmdb'
                 finders[files.option] = _key_finder(root) if is_lmdb else _find_absent_files
@@ -64,6 +65,10 @@ def _find_absent(options: Mapping[str, Any], needed: Iterable[_Files]) -> _Files
         return None
     finally:
         finders.clear()  # a traceback must not keep an LMDB open
+
+
+def _is_outside(files: _Files, root: Path) -> bool:
+    return os.path.isabs(files.folder) and not Path(files.folder).is_relative_to(root)
 
 
 def _advise(kind: str, dataset: Any, clip: str) -> str:

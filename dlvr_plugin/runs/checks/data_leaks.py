@@ -81,9 +81,10 @@ def _check_weights(opt: Mapping[str, Any], options: Mapping[str, Any], clips: Co
             f'{root} has the clips {list_some(seen)}, and {weights} was trained on the REDS clips of these names. '
             'Use REDS4 (000, 011, 015 and 020 of train_sharp), which its training held out.'
         )
-        # BasicSR accepts only three names for a test set, so users also give this one to their own clips.
-        is_certain = is_in_reds or {*clips} == _VAL_SHARP or {*clips} <= _PARTITIONS['official']
-        reject(opt, 'test_clips_in_training', message, is_certain=is_certain, error=DataError)
+        # Users give their own clips the folder names of REDS, or one of the three set names that BasicSR accepts.
+        is_named = is_in_reds and 'reds' in f'{root} {options.get("name")}'.lower()
+        is_certain = is_named or {*clips} == _VAL_SHARP or {*clips} <= _PARTITIONS['official']
+        reject(opt, 'test_clips_in_training', message, is_certain=is_certain and not is_resumed(opt), error=DataError)
 
 
 def _check_reds_dataset(
