@@ -389,7 +389,7 @@ def _settings(spec: MetricSpec, arguments: Mapping[str, Any]) -> dict[str, Any]:
     given = _all_options(spec, arguments)
     if spec.read_options is not None:
         return spec.read_options(given)
-    if 'crop' in spec.settings:
+    if {'crop', 'crop_border'} <= spec.settings.keys() & given.keys():
         given['crop'], given['crop_border'] = resolve_crop(given['crop'], given['crop_border'])
     network_options = spec.weights.arguments if spec.weights else ()
     return {key: value for key, value in given.items() if key in spec.settings or key not in network_options}
