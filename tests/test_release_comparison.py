@@ -106,6 +106,6 @@ def test_malformed_intention_is_rejected(tmp_path, cases, kinds):
 
 
 def test_each_intended_difference_has_its_changelog_entry():
-    newest = (REPOSITORY / 'docs/changelog.md').read_text('utf-8').split('\n## ')[1]
+    newest = (REPOSITORY / 'docs/changelog.md').read_text('utf-8').split('\n## ')[2]  # after the promises
     intended = yaml.safe_load((REPOSITORY / 'scripts/release/intended.yml').read_bytes())['differences'] or ()
     assert [each['changelog'] for each in intended if each['changelog'] not in newest] == []
