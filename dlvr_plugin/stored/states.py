@@ -126,11 +126,11 @@ def upgrade_loss_settings(state: Mapping[str, Any], holders: Iterable[tuple[str,
     return found
 
 
-def upgrade_automatic_settings(state: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the ``automatic_settings`` entry of a training state. The runs up to 0.11 have derived no setting."""
+def upgrade_automatic_settings(state: Mapping[str, Any], options: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the ``automatic_settings`` of a run that resumes with ``options``. The states up to 0.11 have none."""
     settings = dict(state.get('automatic_settings') or {})
-    types = [each.get('type') for each in _sections_in(state.get('options'))]
-    if types and 'AntialiasingLoss' not in types:  # such a loss would be new, and has no earlier weight to keep
+    before, after = ([each.get('type') for each in _sections_in(x)] for x in (state.get('options'), options))
+    if before and 'AntialiasingLoss' not in before and 'AntialiasingLoss' in after:  # it has no earlier weight to keep
         settings['derives_antialiasing_weight'] = True
     return settings
 

@@ -33,7 +33,7 @@ CAUSES = {
 }
 OTHER_ENTRY = {'script': 'dlvr', 'dlvr': 'script'}
 OTHER_PRECISION = {'fp32': 'fp16', 'fp16': 'bf16', 'bf16': 'fp32'}
-NOT_OF_TRAINING = ('networks', 'options', 'validated', 'best_metric_results', 'is_spare')
+NOT_OF_TRAINING = ('networks', 'options', 'defaults', 'validated', 'best_metric_results', 'is_spare')
 
 
 @pytest.fixture(scope='module')

@@ -30,7 +30,7 @@ def apply_automatic_settings(model: Any, *, uses_plugin: bool) -> None:
         model.automatic_settings = {}
         if state := setup.path('resume_state'):
             with suppress(CheckpointError):  # a fork may save its states in another format
-                model.automatic_settings = upgrade_automatic_settings(read_checkpoint(state))
+                model.automatic_settings = upgrade_automatic_settings(read_checkpoint(state), model.opt)
         _fit_grid_period(model, setup)
         _fit_antialiasing_weight(model, setup)
         _keep_propagation_frozen(model, setup)
