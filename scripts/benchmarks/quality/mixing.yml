@@ -4,6 +4,7 @@ generators:  # the option file in options/published, its starting weights, and t
   basicvsr:
     file: train_BasicVSR_mixed_losses.yml
     start: basicvsr-reds
+    iterations: {lpips: 890}
     validation: [defaults, l1, long, learning, unscaled_t]
     test: [defaults, learning, untrained_t, old_t, lpips]
     seeds: {defaults: [0, 1, 2]}
