@@ -127,7 +127,8 @@ def test_checkpoint_alone_is_enough_to_fine_tune_and_restore(name, method, pipel
     start = load_generator(save_mmagic('mm.pth', name))
     make_clip(Path('gt/a'), 7, [256 if 'PlusPlus' in name else 144] * 2)
     degradation = 'BI' if start.spec.scale == 4 else 'motion_blur'
-    assert dlvr(f'options new o --gt gt --finetune mm.pth --method {method} --degradation {degradation}') == 0
+    flags = f'--method {method} --degradation {degradation} --val-clips a'
+    assert dlvr(f'options new o --gt gt --finetune mm.pth {flags}') == 0
     shorter = ['train:total_iter=2', 'datasets:train:batch_size_per_gpu=1', 'datasets:train:num_worker_per_gpu=0']
     shorter += [f'datasets:train:num_frame={start.spec.num_frame or max(start.spec.min_frames, 3)}', 'num_gpu=0']
     pipeline(

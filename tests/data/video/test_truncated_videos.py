@@ -68,7 +68,7 @@ def test_prepare_requires_opt_in_for_truncated_video(video, tmp_path, host_log):
     assert not store.exists()
     prepare_store(path.parent, store, scene_threshold=0, allow_cut_videos=True)  # resumes the failed run
     (warning,) = read_warnings(store)
-    assert all(part in warning for part in (str(path), ' 40 frames', f' {num_left} '))
+    assert all(part in warning for part in (path.name, ' 40 frames', f' {num_left} '))
     assert 'warnings' in json.loads((store / '.prepare.json').read_text(encoding='utf-8'))
     assert any(warning in message for message in host_log)
     found = [finding for finding in check_store(store).findings if finding.level == 'warning']

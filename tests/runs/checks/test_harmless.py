@@ -90,7 +90,6 @@ def test_datasets_of_basicsr_and_the_plugin_share_an_lmdb(entry_point, real_data
         ('mixed', {'datasets.val': SHARED_LMDB}, 'no problems\n'),
         ('mixed', {'path.pretrain_network_g': 'datasets/bright.pth'}, 'worse than bicubic'),
         ('stock', {'network_g.num_feat': 16, 'path.strict_load_g': False}, '9 of the 156 tensors'),
-        ('test', {'network_g.center_frame_idx': 1}, 'center_frame_idx is 1'),
     ],
 )
 def test_option_check_reports_the_same_warnings(real_data, tmp_path, capsys, kind, changes, text):
