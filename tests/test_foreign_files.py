@@ -217,9 +217,10 @@ def test_restore_preserves_copied_renamed_and_edited_results(command, inputs, tm
         with working_in(folder):
             assert main([*words, '--strength', '0.5', '--force']) == 0
         for path, content in mine.items():
-            assert (
-                path.with_stem(f'{path.stem}_kept') if path.relative_to(folder) in changes else path
-            ).read_bytes() == content
+            kept = path.with_stem(f'{path.stem}_kept') if path.relative_to(folder) in changes else path
+            if path.suffix == '.png' and not kept.exists():  # a numbered frame leaves the new sequence
+                kept = path.parent.with_name(f'{path.parent.name}_kept') / path.name
+            assert kept.read_bytes() == content
 
     check()
 

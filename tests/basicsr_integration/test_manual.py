@@ -46,7 +46,7 @@ def test_recommended_recipe_trains_validates_and_tests(tmp_path_factory, tmp_pat
     opt = read_options(REPOSITORY / train)
     start, key = tmp_path / resolve_weights(opt['path']['pretrain_network_g']), opt['path'].get('param_key_g', 'params')
     if 'pretrained_models' in start.parts:
-        assert any(start.name in (REPOSITORY / f'docs/{x}.md').read_text('utf-8') for x in ('generators', 'pretrained'))
+        assert any(start.name in (REPOSITORY / f'docs/{x}.md').read_text('utf-8') for x in ('generators', 'models'))
         start.parent.mkdir(parents=True, exist_ok=True)
         torch.save({key: build_network(opt['network_g'] | smaller_network(opt)).state_dict()}, start)
     elif not start.exists():

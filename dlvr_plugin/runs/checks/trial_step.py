@@ -32,13 +32,16 @@ class Updates(Protocol):
         """Return a context in which one batch is a whole iteration, without gradient accumulation."""
 
 
-def take_first_step(model: BaseModel, batch: Mapping[str, Any], updates: Updates, last_iter: int) -> float:
+def take_first_step(
+    model: BaseModel, batch: Mapping[str, Any], updates: Updates, last_iter: int, kept: object = None
+) -> float:
     """Run one training step on a batch, undo it, and return its duration in seconds.
 
     Divergence errors are ignored, because the training loop handles them. Other errors from the step are propagated.
-    ``last_iter`` is the last iteration of the run.
+    ``last_iter`` is the last iteration of the run. ``kept`` is a part of the model that observes the step, and is not
+    restored.
     """
-    with _state_restored(model, updates.scalers.values()), muted():
+    with _state_restored(model, updates.scalers.values(), kept), muted():
         # A custom step may save, for example its best weights. Restoring the attributes also removes these two.
         model.save_network = model.save_training_state = lambda *args, **kwargs: None
         start = time.perf_counter()
@@ -50,12 +53,12 @@ def take_first_step(model: BaseModel, batch: Mapping[str, Any], updates: Updates
 
 
 @contextmanager
-def _state_restored(model: BaseModel, scalers: Iterable[GradScaler]) -> Iterator[None]:
+def _state_restored(model: BaseModel, scalers: Iterable[GradScaler], kept: object) -> Iterator[None]:
     """Context manager that restores the model's attributes, weights, optimizers and RNG state on exit.
 
     The saved copies are kept on the CPU to conserve GPU memory.
     """
-    parts = [value for value in vars(model).values() if hasattr(value, '__dict__')]
+    parts = [value for value in vars(model).values() if hasattr(value, '__dict__') and value is not kept]
     networks = [value for value in parts if isinstance(value, nn.Module)]
     networks += [each for loss in learned_losses_of(model).values() for each in (loss, loss.learner)]
     optimizers: list[Optimizer] = vars(model).get('optimizers', [])

@@ -128,12 +128,12 @@ class Training:
     def _try_losses(self) -> None:
         """Also report unused losses. A real run waits for its real steps instead."""
         with LossUse(self.model, self.loss_sections).trying(self.total_iter, self.model.start_warnings):
-            self._take_trial_step()
+            self._take_trial_step(kept=getattr(self.model, 'perceptual_calls', None))
 
-    def _take_trial_step(self) -> None:
+    def _take_trial_step(self, kept: object = None) -> None:
         assert self.first_batch is not None
         with self.precision.suspended(is_suspended=False):
-            take_first_step(self.model, self.first_batch, self.updates, self.total_iter)
+            take_first_step(self.model, self.first_batch, self.updates, self.total_iter, kept)
 
     @contextmanager
     def _naming(self, *key: str) -> Iterator[None]:

@@ -34,7 +34,7 @@ def test_sets_with_one_name_keep_their_frames(entry_point, real_data, tmp_path, 
     assert entry_point(opt) == 0
     folders = sorted((tmp_path / 'results/run/visualization').iterdir())
     assert {each.name: len(list(each.rglob('*.png'))) for each in folders} == {'REDS4': 7, 'reds4_test_2': 7}
-    assert ['reds4_test_2' in each for each in problems] == [True]
+    assert problems == []
 
 
 def test_sets_with_one_name_keep_their_best_scores(entry_point, clip_root, host_log):

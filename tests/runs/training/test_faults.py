@@ -234,6 +234,7 @@ def test_distributed_run_resumes_exactly_after_one_process_is_killed(opt, tmp_pa
         request.addfinalizer(process.kill)
         return process
 
+    opt['train']['ema_decay'] = 0.5  # needs no warm-up at either length
     whole = finished_together(name='whole')
     opt['train']['total_iter'] = 10_000
     process = run_script('killed')
