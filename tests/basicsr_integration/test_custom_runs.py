@@ -418,15 +418,14 @@ def test_tensors_that_are_not_finite_replace_no_checkpoint(entry_point, opt, hos
     assert sorted(each.name for each in Path('experiments').rglob('*[0-9t].*[he]')) == ['2.state', 'net_g_2.pth']
 
 
-def test_corrupt_statistics_of_an_earlier_run_stop_unless_they_are_allowed(entry_point, opt, host_log):
+def test_corrupt_statistics_that_a_custom_network_does_not_read_only_cause_a_warning(entry_point, opt, host_log):
     opt['network_g']['kinds'], opt['logger']['keep_last'] = ['batch'], 1
     weights = build_network(opt['network_g']).state_dict()
     weights['body.0.running_var'][0] = float('nan')
     torch.save({'params': weights}, 'start.pth')
-    opt['path'] = {'pretrain_network_g': 'start.pth'}
-    assert entry_point(opt) == 1
-    assert entry_point(opt | {'allow': ['non_finite_weights']}) == 0
-    assert any('net_g.body.0.running_var is NaN' in line for line in host_log)
+    opt['train']['freeze_norm_g'] = False
+    assert entry_point(opt | {'path': {'pretrain_network_g': 'start.pth'}}) == 0
+    assert sum('net_g.body.0.running_var is NaN' in line for line in host_log) == 1
 
 
 def test_run_that_resumes_from_corrupt_statistics_keeps_the_earlier_checkpoints(entry_point, opt, host_log):

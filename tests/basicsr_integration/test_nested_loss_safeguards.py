@@ -22,13 +22,13 @@ def combined(loss):
 @pytest.mark.extended
 def test_log_names_the_nested_option_and_its_changed_recipe(entry_point, clip_root, host_log):
     opt = stock_options(clip_root, 'SRModel', 'pixel_opt')
-    opt['logger']['save_checkpoint_freq'] = 1
+    opt['logger']['save_checkpoint_freq'], opt['allow'] = 1, ['new_loss_network']
     for total, recipe in enumerate(('texture', 'pointwise'), 1):
         opt['train'].update(total_iter=total, pixel_opt=combined({**LOSS, 'recipe': recipe}))
         assert entry_point(opt, '--auto_resume') == 0
         assert f'{NESTED} uses the {recipe} recipe, because recipe is set.' in host_log
     assert any(f'{NESTED}.recipe: texture -> pointwise' in line and 'saved T' in line for line in host_log)
-    assert any(line.startswith(f'{NESTED} does not match') for line in host_log)
+    assert any('allow lists new_loss_network' in line for line in host_log)
 
 
 def test_nan_in_a_nested_t_is_found():

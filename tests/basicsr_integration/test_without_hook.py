@@ -44,7 +44,7 @@ def test_documented_scripts_train_on_two_ranks_and_test(clip_root, tmp_path):
     code, trained = run(tmp_path, sys.executable, *torchrun, '--no-python', *command)
     assert code == 0, trained[-4000:]
     assert re.search(r'iter: +4,.*l_g_content', trained)
-    assert 'world_size: 2' in trained
+    assert 'world_size: 2' in next(tmp_path.glob('experiments/tiny/*.log')).read_text('utf-8')
 
     code, tested = run(tmp_path, *WITHOUT_HOOK, 'test.py', '-opt', 'test.yml')
     assert code == 0, tested[-4000:]

@@ -42,6 +42,7 @@ def test_one_channel_network_without_that_option_is_rejected():
 def test_job_of_a_bundled_edvr_is_identified_by_the_description_in_its_file():
     with safe_open(file := bundled_file('edvr-s-pixel'), 'pt') as opened:
         recorded = json.dumps(json.loads(opened.metadata()['description'])['network'], sort_keys=True)
-    source, targets = SimpleNamespace(fingerprint=str, time_base=1), SimpleNamespace(video=None, frames='out')
+    source = SimpleNamespace(fingerprint=str, time_base=1, hides_pixels=False)
+    targets = SimpleNamespace(video=None, frames='out')
     job = SimpleNamespace(options=RestoreOptions(), source=source, targets=targets)
     assert parameters_of(job, load_model(file))['network'] == hashlib.sha256(recorded.encode()).hexdigest()
