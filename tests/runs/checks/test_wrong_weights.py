@@ -127,7 +127,7 @@ def reject_in_one_rank(rank, folder):
         os.environ['GLOO_SOCKET_IFNAME'] = 'lo'
     dist.init_process_group('gloo', init_method=f'file://{folder}/store', rank=rank, world_size=2)
     with pytest.raises(InvalidValueError, match='Only here'):
-        reject_together({}, [Mistake('partial_weights', 'Only here.')] * rank)
+        reject_together({'dist': True}, [Mistake('partial_weights', 'Only here.')] * rank)
     dist.barrier()
     dist.destroy_process_group()
 
