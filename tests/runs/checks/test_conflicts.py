@@ -4,7 +4,7 @@ import pytest
 import torch
 from basicsr.archs import build_network
 from basicsr.models.sr_model import SRModel
-from basicsr.utils.registry import MODEL_REGISTRY
+from basicsr.utils.registry import LOSS_REGISTRY, MODEL_REGISTRY
 
 from dlvr_plugin import LearnedPerceptualLoss
 from dlvr_plugin.basicsr_integration.patches.loss_warnings import check_options_of
@@ -186,3 +186,20 @@ def test_fork_with_unpatched_scripts_stops_when_it_builds_its_model(train, check
 def test_alias_weight_requires_a_recipe_with_that_term(options):
     with pytest.raises(InvalidValueError, match='alias_weight=8'):
         LearnedPerceptualLoss(alias_weight=8, **options)
+
+
+@pytest.mark.parametrize(('name', 'key'), [('PSNRWeightedL1', 'type'), ('HistogramLoss', 'reduction')])
+def test_size_of_a_custom_loss_is_only_a_guess(monkeypatch, name, key):
+    class OwnLoss(torch.nn.Module):
+        def __init__(self, loss_weight=1.0, reduction='mean'):
+            super().__init__()
+
+    monkeypatch.setitem(LOSS_REGISTRY._obj_map, name, OwnLoss)
+    opt = read({PIXEL: {'type': name, 'reduction': 'sum' if key == 'reduction' else 'mean'}, PERCEPTUAL: LEARNED}).value
+    assert (errors_of(opt), warnings_of(opt)) == ([], [f'{PIXEL}.{key}'])
+
+
+@pytest.mark.parametrize('schedule', [{'train.net_d_iters': 2}, {'train.net_d_init_iters': 150}])
+def test_gan_updates_t_only_in_its_generator_steps(schedule):
+    opt = read({**SRGAN, **schedule, PERCEPTUAL: {**FROZEN, 'train_t': True, 'init_t_iters': 200}}).value
+    assert errors_of(opt) == [(f'{PERCEPTUAL}.init_t_iters', IDLE)]

@@ -156,3 +156,11 @@ def test_run_without_the_plugin_keeps_its_numbers():
 def test_weight_of_a_sum_must_be_finite(weight):
     with pytest.raises(InvalidValueError, match=r'weights\[1\]'):
         CombinedLoss(losses=[nn.L1Loss(), nn.L1Loss()], weights=[1.0, weight])
+
+
+def test_broadcast_check_uses_the_hooks_of_pytorch_1_13(monkeypatch):
+    register = nn.Module.register_forward_hook
+    monkeypatch.setattr(nn.Module, 'register_forward_hook', lambda self, hook: register(self, hook))
+    model_with(Subtracts()).cri_pix(torch.rand(FRAME), torch.rand(FRAME))
+    with pytest.raises(BroadcastError):
+        model_with(Subtracts()).cri_pix(torch.rand(FRAME), torch.rand(WINDOW))

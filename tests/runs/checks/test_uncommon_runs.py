@@ -1,28 +1,18 @@
-"""The checks and automatic settings also handle older PyTorch versions, custom classes and uncommon option files."""
+"""The checks and automatic settings also handle custom classes and uncommon option files."""
 
 import pytest
 import torch
 from basicsr.archs import build_network
 from basicsr.models import build_model
 from basicsr.models.sr_model import SRModel
-from basicsr.utils.registry import LOSS_REGISTRY, MODEL_REGISTRY
+from basicsr.utils.registry import MODEL_REGISTRY
 from torch import nn
 
 from dlvr_plugin.losses import CombinedLoss
-from dlvr_plugin.runs.checks.loss_inputs import BroadcastError
 from dlvr_plugin.runs.training.freezing import finish_freezing
 from tests.basicsr_integration.stock_runs import image_options
-from tests.options.examples import read
-from tests.runs.checks.test_conflicts import FROZEN, IDLE, LEARNED, PERCEPTUAL, PIXEL, SRGAN, errors_of, warnings_of
-from tests.runs.checks.test_loss_inputs import FRAME, WINDOW, Subtracts, model_with
 
-
-def test_broadcast_check_uses_the_hooks_of_pytorch_1_13(monkeypatch):
-    register = nn.Module.register_forward_hook
-    monkeypatch.setattr(nn.Module, 'register_forward_hook', lambda self, hook: register(self, hook))
-    model_with(Subtracts()).cri_pix(torch.rand(FRAME), torch.rand(FRAME))
-    with pytest.raises(BroadcastError):
-        model_with(Subtracts()).cri_pix(torch.rand(FRAME), torch.rand(WINDOW))
+FRAME, WINDOW = (1, 3, 8, 8), (1, 5, 3, 8, 8)
 
 
 class Records(nn.Module):
@@ -45,19 +35,6 @@ def test_input_window_is_not_taken_for_a_mask():
     (loss := Records()).accepts_clips = True
     CombinedLoss(losses=[loss])(torch.rand(FRAME), torch.rand(WINDOW), lq=torch.rand(WINDOW))
     assert loss.shapes == [FRAME, FRAME, WINDOW]
-
-
-@pytest.mark.parametrize(('name', 'key'), [('PSNRWeightedL1', 'type'), ('HistogramLoss', 'reduction')])
-def test_size_of_a_custom_loss_is_only_a_guess(monkeypatch, name, key):
-    monkeypatch.setitem(LOSS_REGISTRY._obj_map, name, Records)
-    opt = read({PIXEL: {'type': name, 'reduction': 'sum' if key == 'reduction' else 'mean'}, PERCEPTUAL: LEARNED}).value
-    assert (errors_of(opt), warnings_of(opt)) == ([], [f'{PIXEL}.{key}'])
-
-
-@pytest.mark.parametrize('schedule', [{'train.net_d_iters': 2}, {'train.net_d_init_iters': 150}])
-def test_gan_updates_t_only_in_its_generator_steps(schedule):
-    opt = read({**SRGAN, **schedule, PERCEPTUAL: {**FROZEN, 'train_t': True, 'init_t_iters': 200}}).value
-    assert errors_of(opt) == [(f'{PERCEPTUAL}.init_t_iters', IDLE)]
 
 
 def test_yaml_anchor_outside_train_is_not_an_unused_loss(entry_point, tmp_path):
