@@ -214,9 +214,10 @@ class GuardedTraining:
                 return self._guards.save(epoch)
             if current_iter == -1 and self._position.current_iter >= self._options.total_iter:
                 self._guards.save_if_needed()  # so that the run can be extended
-                # The loop always ends with a validation. It is new only if a custom save changes the weights.
+                # The loop always ends with a validation. Only a custom save or network can change its result.
                 is_validated = self._validated_now == self._position.current_iter
-                self._has_final_scores = is_validated and is_known_code(type(self._guards.model).save)
+                code = type(model := self._guards.model).save, model.get_bare_model(getattr(model, 'net_g', None))
+                self._has_final_scores = is_validated and all(map(is_known_code, code))
         return save(epoch, current_iter)
 
     def _validate(self, dataloader: Any, current_iter: int, tb_logger: Any, save_img: bool = False) -> Any:
