@@ -153,7 +153,7 @@ def _check_key(
 ) -> None:
     """Reject a ``param_key`` option in whose place another key would be loaded.
 
-    A missing ``params_ema`` is no mistake, because a run without EMA has only one set of weights.
+    A missing ``params_ema`` is not an error, because a run without EMA has only one set of weights.
     """
     given = opt['path'].get(option := f'param_key_{letter}')
     key = {**PARAM_KEYS, 'state_dict': None}.get(given, given) if is_translated else given

@@ -38,7 +38,7 @@ def apply_automatic_settings(model: Any, *, uses_plugin: bool) -> None:
 
 
 def choose(model: Any, name: str, value: Any) -> Any:
-    """Return ``value`` in a new run, and the value that it has started with in a resumed one. None is no choice."""
+    """Record and return ``value`` in a new run. In a resumed run, return the recorded value, or None."""
     if (settings := vars(model).get('automatic_settings')) is None:
         return None
     if value and not value_at(model.opt, ('path', 'resume_state')):
