@@ -53,10 +53,11 @@ def modules_of(model: Any) -> Iterator[tuple[str, nn.Module]]:
 
 
 def _parts_of(holder: Any) -> Iterable[tuple[Any, Any]]:
+    # Another thread, such as TensorBoard's writer, may change a container. Its copy is made in one atomic step.
     if isinstance(holder, Mapping):
-        return list(holder.items())
+        return dict(holder).items()
     if isinstance(holder, (list, tuple, deque)):
-        return list(enumerate(holder))
+        return enumerate(list(holder))
     if isinstance(holder, partial):
         return [('func', holder.func), *enumerate(holder.args), *holder.keywords.items()]
     if isinstance(holder, MethodType):
@@ -68,7 +69,7 @@ def _parts_of(holder: Any) -> Iterable[tuple[Any, Any]]:
                 cells.append((name, cell.cell_contents))
         return cells
     children = holder.named_children() if isinstance(holder, nn.Module) else ()
-    return [*children, *getattr(holder, '__dict__', {}).items()]
+    return [*children, *dict(getattr(holder, '__dict__', {})).items()]
 
 
 def learned_losses_of(model: Any) -> dict[str, Any]:
