@@ -20,6 +20,7 @@ LEARNED, FROZEN = {'type': 'LearnedPerceptualLoss'}, {'type': 'DiscriminativeSpa
 SUM = {'type': 'CharbonnierLoss', 'reduction': 'sum'}
 WITH_T = {'host_model': 'SRModel', 'network_t': {'type': 'LossNetT'}, 'train.optim_t': {'type': 'Adam', 'lr': 0.1}}
 SPACE, ADVERSARIAL = ({**WITH_T, 'model_type': f'{name}Model'} for name in ('DiscriminativeSpace', 'Adversarial'))
+SPACE[PIXEL] = {'type': 'HuberLoss'}
 EDVR = {'model_type': 'EDVRModel', 'path.pretrain_network_g': 'net.pth'}
 SRGAN, REAL = {**GAN, 'model_type': 'SRGANModel'}, {**GAN, 'model_type': 'RealESRGANModel', 'queue_size': 192}
 CLIPS_GAN = {**CLIPS, **GAN, 'model_type': 'VideoRecurrentGANModel', 'train.flow_lr_mul': None, 'train.lr_flow': 1e-5}

@@ -14,6 +14,7 @@ from tests.options.examples import CLIPS, GAN, VGG, read
 PIXEL, PERCEPTUAL = 'train.pixel_opt', 'train.perceptual_opt'
 SUM, LEARNED = {'type': 'CharbonnierLoss', 'reduction': 'sum'}, {'type': 'LearnedPerceptualLoss'}
 SUMMED_HUBER, FROZEN = {**SUM, 'type': 'HuberLoss'}, {'type': 'DiscriminativeSpaceLoss'}
+L1 = {'type': 'L1Loss'}
 COUNT = 16 * 3 * 128**2  # values per batch in the base file
 WITH_T = {'host_model': 'SRModel', 'network_t': {'type': 'LossNetT'}, 'train.optim_t': {'type': 'Adam', 'lr': 0.1}}
 SPACE, ADVERSARIAL = ({**WITH_T, 'model_type': f'{name}Model'} for name in ('DiscriminativeSpace', 'Adversarial'))
@@ -65,7 +66,7 @@ def test_drowned_loss_is_reported_once(changes, parts):
         (SUMMED_HUBER, {**FROZEN, 'loss_weight': 0.1}, 0.1),
         ({'type': 'CombinedLoss', 'losses': [SUMMED_HUBER, FROZEN], 'weights': [2, 1]}, None, 0.5),
         (SUMMED_HUBER, LEARNED, 1),
-        (SUM, FROZEN, 1),
+        (SUM, {**FROZEN, 'loss_weight': 100}, 1),
     ],
 )
 def test_report_advises_the_weight_ratio_of_the_mixing_guide(pixel, perceptual, weight):
@@ -74,9 +75,35 @@ def test_report_advises_the_weight_ratio_of_the_mixing_guide(pixel, perceptual, 
 
 
 @pytest.mark.parametrize(
+    ('changes', 'factor'),
+    [
+        ({PIXEL: SUM, PERCEPTUAL: FROZEN}, 100),
+        ({PIXEL: {'type': 'PSNRLoss'}, PERCEPTUAL: FROZEN}, 100),
+        ({PIXEL: L1, PERCEPTUAL: FROZEN}, 100),
+        ({PIXEL: {'type': 'CharbonnierLoss', 'loss_weight': 20}, PERCEPTUAL: {'type': 'ContentMatchingLoss'}}, 2000),
+        ({PIXEL: {'type': 'CombinedLoss', 'losses': [L1, {**FROZEN, 'train_t': True}], 'weights': [1, 0.5]}}, 200),
+        ({**SPACE, PIXEL: L1}, 100),
+    ],
+)
+def test_report_advises_the_weight_of_the_feature_losses_beside_l1(changes, factor):
+    (report,) = reports_of(changes)
+    assert report.endswith(f'by about {factor}.')
+
+
+def test_weak_feature_loss_beside_averaged_l1_is_only_a_warning():
+    assert not [*find_certain_conflicts(read({PIXEL: L1, PERCEPTUAL: FROZEN}).value)]
+
+
+@pytest.mark.parametrize(
     'changes',
     [
         {PIXEL: SUM},
+        {PIXEL: L1, PERCEPTUAL: {**FROZEN, 'loss_weight': 100}},
+        {PIXEL: L1, PERCEPTUAL: {**FROZEN, 'loss_weight': 10}},
+        {PIXEL: L1, PERCEPTUAL: {**FROZEN, 'loss_weight': 0}},
+        {PIXEL: L1, PERCEPTUAL: {**FROZEN, 'delta': 1}},
+        {PIXEL: {**L1, 'loss_weight': 0.01}, PERCEPTUAL: FROZEN},
+        {PIXEL: {'type': 'HuberLoss'}, PERCEPTUAL: FROZEN},
         {PIXEL: {**SUM, 'type': 'HuberLoss'}},
         {PIXEL: SUM, PERCEPTUAL: VGG},
         {f'{PIXEL}.loss_weight': 15, PERCEPTUAL: {**LEARNED, 'loss_weight': 0.01}},

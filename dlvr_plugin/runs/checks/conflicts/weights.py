@@ -13,6 +13,8 @@ _PSNR_GRADIENT, _MSE_GRADIENT = 275, 0.06
 _GAN_WEIGHT = 0.008  # beside a learned loss of weight 1. Real-ESRGAN has 0.1 beside a VGG loss
 _FROZEN_CONTENT_LOSSES = ('DiscriminativeSpaceLoss', 'ContentMatchingLoss')
 _HUBER_DISTANCES = (*_FROZEN_CONTENT_LOSSES, 'RelationMatchingLoss', 'HuberLoss', 'DiscriminativeSpaceModel')
+_L1_LOSSES = ('L1Loss', 'CharbonnierLoss')
+_WEAK_RATIO = 50  # from this ratio of the gradients, the paper's losses leave little effect
 _UNKNOWN_CROP = 64  # pixels; a small guess if the dataset has no gt_size
 # The section in which each model with a loss network has its own loss, and the keys of its weight with their defaults.
 _LOSSES_OF_MODELS = {
@@ -27,13 +29,14 @@ class _Term(NamedTuple):
     name: str
     kind: str
     weight: float  # as a multiple of the default
+    delta: float  # of the paper's feature losses, which limits their gradient. It is 0 for other losses
 
 
 def find_wrong_balance(setup: Setup) -> Iterator[Problem]:
     """Yield a problem for each weight, reduction or period that makes one of the plugin's losses ineffective."""
     terms = list(_terms_of(setup))
     for loss in setup.losses.values():
-        yield from _find_outweighed(setup, loss, terms)
+        yield from [*_find_outweighed(setup, loss, terms)] or _find_weak_beside_l1(setup, loss, terms)
         yield from _find_wrong_period(setup, loss)
         entries, weights = loss.arguments.get('losses'), loss.arguments.get('weights')
         has_lists = loss.kind == 'CombinedLoss' and isinstance(entries, list) and isinstance(weights, list)
@@ -67,7 +70,7 @@ def _find_outweighed(setup: Setup, loss: Loss, terms: list[_Term]) -> Iterator[P
         name = 'type'
         message = (
             f'is {kind}, whose gradient is about {_PSNR_GRADIENT} times as large as an L1 gradient, so {effect}. Use '
-            'type: L1Loss with a loss_weight of 1.'
+            f'type: L1Loss with a loss_weight of 1.{_advice_beside_l1(factor, terms)}'
         )
     elif reduction == 'sum':
         name = 'reduction'
@@ -76,9 +79,27 @@ def _find_outweighed(setup: Setup, loss: Loss, terms: list[_Term]) -> Iterator[P
             f'is sum, so this loss adds up about {count:,} values with loss_weight {shown}. The losses of the plugin '
             f'are means, so {effect}. Set reduction: mean and a loss_weight of about {frozen / factor or 1:g}.'
         )
+        message += _advice_beside_l1(factor, terms) if kind in _L1_LOSSES else ''
     else:
         name, message = 'loss_weight', f'is {shown}, so {effect}. Give the losses weights of a similar size.'
     yield Problem((*loss.key, name), message, is_harmless=not is_certain, check='outweighed_loss')
+
+
+def _find_weak_beside_l1(setup: Setup, loss: Loss, terms: list[_Term]) -> Iterator[Problem]:
+    kind = loss.section['type']
+    is_averaged_l1 = kind in _L1_LOSSES and loss.arguments.get('reduction', 'mean') == 'mean'
+    if is_averaged_l1 and (advice := _advice_beside_l1(setup.weight_of(loss), terms)):
+        message = f"is {kind}, which has a far larger gradient than the paper's HuberLoss.{advice}"
+        yield Problem((*loss.key, 'type'), message, is_harmless=True, check='outweighed_loss')
+
+
+def _advice_beside_l1(weight: float, terms: list[_Term]) -> str:
+    """Return how to balance the paper's feature losses with an averaged L1 loss, or '' if they are strong enough."""
+    paper = [each for each in terms if each.weight * each.delta > 0]
+    if not paper or (factor := weight / sum(each.weight * each.delta for each in paper)) < _WEAK_RATIO:
+        return ''
+    names = ' and '.join(each.name for each in paper)
+    return f" For the paper's balance beside this loss, multiply the weights of {names} by about {factor:.0f}."
 
 
 def _gradient(loss: Loss, term: _Term) -> float:
@@ -92,11 +113,17 @@ def _terms_of(setup: Setup) -> Iterator[_Term]:
     for key, loss in setup.losses.items():
         if loss.kind not in ('', 'CombinedLoss') and loss.arguments.get('reduction') != 'sum':
             weight = setup.weight_of(loss) * _matching_weight(loss.arguments, 'content_weight', 1.0)
-            yield _Term(f'{dotted(key)} ({loss.cls.__name__})', loss.kind, weight)
+            delta = _delta_of(loss.kind, loss.arguments)
+            yield _Term(f'{dotted(key)} ({loss.cls.__name__})', loss.kind, weight, delta)
     for model, (name, option, default) in _LOSSES_OF_MODELS.items():
         if setup.is_a(model):
             section = found if isinstance(found := setup.train(name), Mapping) else {}
-            yield _Term(f'train.{name}', model, _matching_weight(section, option, default))
+            yield _Term(f'train.{name}', model, _matching_weight(section, option, default), _delta_of(model, section))
+
+
+def _delta_of(kind: str, section: Mapping[str, Any]) -> float:
+    has_content_loss = kind in (*_FROZEN_CONTENT_LOSSES, 'DiscriminativeSpaceModel')
+    return number(section.get('delta'), 0.01) if has_content_loss else 0
 
 
 def _matching_weight(section: Mapping[str, Any], key: str, default: float) -> float:
