@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from dlvr_plugin.core.choices import COLOR_INIT_SCALE
+from dlvr_plugin.core.mistakes import is_allowed, with_opt_out
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.typed_values import as_yaml
 from dlvr_plugin.data.clips.clip_folders import log_once
@@ -196,6 +197,7 @@ class _Planner:
         self._recorded = read_sweep(folder) if (folder / FILE_NAME).exists() else None
         self._color = self._recorded.color_init_scale if self._recorded else COLOR_INIT_SCALE
         self._pins_recipes = self._recorded is not None and self._recorded.pins_recipes
+        self._recorded_runs = {run.name for _, run in self._recorded.runs()} if self._recorded else set()
         self._slugs: dict[str, str] = {}
         self._before: dict[str, Case] = {}
         self._runs: dict[str, PlannedRun] = {}
@@ -306,6 +308,7 @@ class _Planner:
         training = ChangedOptions(
             self._base(base, key if self._at(key) else ('base',)), f'{document.name}, {case!r}', folders, seed
         )
+        name, ignored = f'{self._name}_{suffix}', None
         for into, at in changes:
             value = self._at(at)
             if into:
@@ -314,13 +317,15 @@ class _Planner:
                 training.apply(value, document, at)
             given = value if into == ('manual_seed',) else None if into else (value or {}).get('manual_seed')
             if given not in (None, seed, '{seed}'):
-                problem = f'manual_seed: {as_yaml(given)} has no effect. List the seeds under seeds instead.'
-                log_once(str(self._error(at, problem)))
+                ignored = self._error(at, f'manual_seed: {as_yaml(given)} has no effect. List it under seeds instead.')
+        if ignored and not is_allowed(training.document.value, 'ignored_options'):
+            if name not in self._recorded_runs:  # a sweep that has started must be able to finish
+                raise OptionsError(f'{with_opt_out(str(ignored), "ignored_options")} It belongs in the base file.')
+            log_once(str(ignored))
         if training.find(('network_t', 'type')) == 'LossNetT' and training.find(_COLOR) is None:
             training.set(_COLOR, self._color, document.place(('name',)))
         if self._pins_recipes:
             pin_recipes(training.document.value)
-        name = f'{self._name}_{suffix}'
         training.set(('manual_seed',), seed, document.place(('seeds', self._seeds.index(seed))))
         training.set(('name',), name, document.place(('name',)))
         needs = tuple(before[each].runs[seed].name for each in training.needs)

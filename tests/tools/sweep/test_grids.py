@@ -29,8 +29,12 @@ def test_cases_keep_their_folders_if_others_are_added_or_removed(tmp_path):
         {'cases': {'a': {'options': {'manual_seed': 7}}}},
     ],
 )
-def test_ignored_manual_seed_causes_a_warning(tmp_path, keys, host_log):
-    assert plan(tmp_path, **keys).runs
+def test_ignored_manual_seed_stops_only_a_new_sweep(tmp_path, keys, host_log):
+    with pytest.raises(OptionsError, match=r'manual_seed: 7 has no effect.*allow: \[ignored_options\]'):
+        plan(tmp_path, **keys)
+    (base := tmp_path / 'allowing.yml').write_text('name: base\nallow: [ignored_options]')
+    write_sweep(plan(tmp_path, base=str(base), **keys))
+    assert [run.seed for _, run in plan(tmp_path, **keys).runs()] == [0]
     assert any('manual_seed: 7 has no effect' in line for line in host_log)
 
 
