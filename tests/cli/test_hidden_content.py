@@ -24,6 +24,7 @@ RGB = np.full((SIDE, SIDE, 3), GRAY, np.uint8)
 RGB[:, :HIDDEN] = (255, 0, 0)  # every input hides these columns
 ALPHA = np.where(RGB[..., 1] > 0, 255, 0).astype(np.uint8)
 RGBA = np.dstack([RGB, ALPHA])
+PADDED = np.dstack([RGB, 0 * ALPHA])
 
 
 @pytest.fixture(autouse=True)
@@ -56,9 +57,9 @@ def palette_frames():
     return frames(image, transparency=0)
 
 
-def video(name, *options):
+def video(name, *options, images=(RGBA, RGBA)):
     source = ('-f', 'rawvideo', '-pix_fmt', 'rgba', '-s', f'{SIDE}x{SIDE}', '-i', '-')
-    ffmpeg(*source, *options, f'in/{name}', content=RGBA.tobytes() * 2)
+    ffmpeg(*source, *options, f'in/{name}', content=np.stack(images).tobytes())
     return f'in/{name}'
 
 
@@ -122,6 +123,42 @@ def test_hidden_pixels_reach_no_output(kind, output):
         assert image.shape[:2] == (SIDE, SIDE - HIDDEN * ('crop' in kind))
         assert image[:, : HIDDEN - SIDE].max(initial=0) <= 12  # resizing blurs the edge
         assert np.abs(image[:, HIDDEN - SIDE + 3 :].astype(int) - GRAY).max() <= 4  # chroma is interpolated
+
+
+def frame_folder(images):
+    Path('in/a').mkdir()
+    for index, image in enumerate(images):
+        Image.fromarray(image).save(f'in/a/{index}.png')
+    return 'in/a'
+
+
+WITH_ALPHA = {
+    'MOV': lambda images: video('a.mov', '-c:v', 'qtrle', images=images),
+    'MKV': lambda images: video('a.mkv', '-c:v', 'ffv1', images=images),
+    'AVI': lambda images: video('a.avi', '-c:v', 'huffyuv', images=images),
+    'PNG': frame_folder,
+}
+
+
+@pytest.mark.parametrize('output', ['frames', 'preview', 'dataset'])
+@pytest.mark.parametrize('kind', ['MOV', 'MKV', 'PNG'])
+def test_fully_transparent_input_is_rejected(kind, output, host_log):
+    assert dlvr(OUTPUTS[output][0].format(WITH_ALPHA[kind]([PADDED] * 2))) == 1
+    assert 'is fully transparent' in host_log[-1]
+    assert not list(Path().glob('out*'))
+
+
+@pytest.mark.parametrize('kind', WITH_ALPHA)
+def test_clip_that_starts_fully_transparent_keeps_its_alpha_channel(kind):
+    assert dlvr(OUTPUTS['frames'][0].format(WITH_ALPHA[kind]([PADDED, PADDED, RGBA]))) == 0
+    first, _, last = (cv2.imread(str(path)) for path in sorted(Path('out').glob('*.png')))
+    assert not first.any()
+    assert last[0, [0, -1]].tolist() == [[0] * 3, [GRAY] * 3]
+
+
+def test_blank_image_is_restored():
+    Image.new('RGBA', (SIDE, SIDE), (255, 255, 255, 0)).save('blank.png')
+    assert dlvr('restore blank.png --model net_g.pth -o out.png') == 0
 
 
 @pytest.mark.parametrize('dtype', [np.uint8, np.uint16])

@@ -1,11 +1,13 @@
 """Keeps the colors under transparent pixels out of all outputs. An opacity is (h, w, 1), float32, in [0, 1]."""
 
 import io
+from collections.abc import Iterable
 
 import cv2
 import numpy as np
 from PIL import Image, ImageOps
 
+from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data.clips.images import decode_image
 
 
@@ -25,6 +27,20 @@ def read_opacity(content: bytes | memoryview, source: str) -> np.ndarray | None:
         return None
     opacity = np.asarray(ImageOps.exif_transpose(plane))[..., None]
     return opacity if opacity.min() < 1 else None
+
+
+def check_visible(contents: Iterable[bytes | memoryview], source: str) -> None:
+    """Raise DataError if the image files of a clip contain a picture, but their alpha channel hides all of it."""
+    has_picture = False
+    for content in contents:
+        if (opacity := read_opacity(content, source)) is None or opacity.any():
+            return
+        has_picture |= bool(np.ptp(decode_image(content, source)))  # a blank sprite is all black or all white
+    if has_picture:
+        raise DataError(
+            f'{source} is fully transparent: its alpha channel is zero everywhere. If that channel is only padding, '
+            'remove it from each image: ffmpeg -i IMAGE -pix_fmt rgb24 NEW_IMAGE.png.'
+        )
 
 
 def on_black(image: np.ndarray, opacity: np.ndarray | None) -> np.ndarray:

@@ -14,7 +14,7 @@ from dlvr_plugin.data.clips.clip_store import Clip, ClipStore, check_gaps
 from dlvr_plugin.data.clips.images import read_size
 from dlvr_plugin.data.clips.lmdb_records import is_raw
 from dlvr_plugin.data.clips.store_writer import encode_frame, short_digest
-from dlvr_plugin.data.clips.transparency import on_black, read_opacity
+from dlvr_plugin.data.clips.transparency import check_visible, on_black, read_opacity
 from dlvr_plugin.data.degradations import Degradation
 from dlvr_plugin.data.preparation.items import (
     SAMPLED_FRAMES,
@@ -100,6 +100,7 @@ class ClipFrames(Dataset[list[Item]]):
             self._frames[key] = (clip, index)
         of_files = [file_stamp(self.store.root / ('data.mdb' if self.store.is_lmdb else file)) for file in clip.frames]
         if self.lossy and self.store.starts_transparent(clip):
+            check_visible(map(partial(self.store.read_bytes, clip), range(len(keys))), self.store.where(clip, 0))
             of_files = [stamp + VISIBLE for stamp in of_files]
         if isinstance(blur := self.processing.degradation, Degradation) and blur.radius:  # neighbors are averaged
             windows = (blur.window(index, len(keys)) for index in range(len(keys)))

@@ -24,7 +24,7 @@ from av.video.stream import VideoStream
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import check_regular
-from dlvr_plugin.data.video.color import LUMA_WEIGHTS, find_chroma_location, may_be_transparent, opacity_of
+from dlvr_plugin.data.video.color import LUMA_WEIGHTS, find_chroma_location, may_be_transparent
 from dlvr_plugin.data.video.timestamps import FrameTimes, can_seek, read_packets
 
 _HD_LINES = 720
@@ -323,8 +323,6 @@ def _has_separate_alpha(stream: VideoStream) -> bool:
 
 
 def _has_alpha(stream: VideoStream, frame: VideoFrame) -> bool:
-    if stream.container.format.name == 'avi' and (opacity := opacity_of(frame)) is not None and not opacity.any():
-        return False  # screen recorders fill the fourth byte of a pixel with zeros
     return _has_separate_alpha(stream) or may_be_transparent(frame)
 
 

@@ -3,6 +3,7 @@
 import re
 from collections import deque
 from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import asdict, replace
 from fractions import Fraction
 from functools import cached_property
@@ -17,7 +18,7 @@ from dlvr_plugin.core.choices import FieldMode
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.data.video.color import ToneMapper, opacity_of
-from dlvr_plugin.data.video.decoder import OnCut, interlaced_error
+from dlvr_plugin.data.video.decoder import OnCut, decode_video, interlaced_error
 from dlvr_plugin.data.video.fields import looks_telecined, plan_conversion
 from dlvr_plugin.data.video.interlacing import (
     Interlacing,
@@ -27,7 +28,7 @@ from dlvr_plugin.data.video.interlacing import (
     order_of,
     sample_frames,
 )
-from dlvr_plugin.data.video.probe import VideoInfo, probe_video
+from dlvr_plugin.data.video.probe import VideoInfo, open_video, probe_video
 from dlvr_plugin.data.video.reader import DecodedFrame, count_decodable_frames, read_frame_rate, read_frames, upright
 from dlvr_plugin.data.video.reading import FieldOrder, VideoReading
 
@@ -126,8 +127,8 @@ class VideoSource(FrameSource):
         allow_hdr: Without ``tonemap``, yield the code values of HDR video instead of rejecting it.
 
     Raises:
-        DataError: The file cannot be read, is HDR without ``tonemap`` or ``allow_hdr``, or does not suit
-            ``field_mode``.
+        DataError: The file cannot be read, is fully transparent, is HDR without ``tonemap`` or ``allow_hdr``, or does
+            not suit ``field_mode``.
     """
 
     def __init__(
@@ -144,7 +145,7 @@ class VideoSource(FrameSource):
         self.path, self.name = path, path.stem
         self._deinterlace, self._allow_cut = deinterlace or field_mode is not None, allow_cut
         self._given_order, self.field_mode = field_order, field_mode
-        self._probed = info = probe_video(path)
+        self._probed = info = _check_alpha(probe_video(path))
         self._map = None
         if info.is_hdr and not (tonemap or allow_hdr):
             raise DataError(
@@ -333,6 +334,23 @@ class VideoSource(FrameSource):
     def fingerprint(self) -> str:
         """Return the SHA-256 of the file."""
         return hash_file(self.path)
+
+
+def _check_alpha(info: VideoInfo) -> VideoInfo:
+    """Reject a video whose alpha channel hides every frame. In an AVI file, ignore that channel instead."""
+    if not info.has_alpha:
+        return info
+    # A title or an overlay can start with any number of blank frames. Corrupt frames are reported when they are read.
+    with closing(decode_video(info.path, on_cut=lambda _: None, keep_fields=True)) as frames:
+        if any((opacity := opacity_of(frame)) is None or opacity.any() for frame, _ in frames):
+            return info
+    with open_video(info.path) as (container, _):
+        if container.format.name == 'avi':  # screen recorders fill the fourth byte of a pixel with zeros
+            return replace(info, has_alpha=False)
+    raise DataError(
+        f'{info.path} is fully transparent: its alpha channel is zero in every frame. If that channel is only padding, '
+        'remove it: ffmpeg -i VIDEO -c:v ffv1 -pix_fmt bgr0 -c:a copy NEW_VIDEO.mkv.'
+    )
 
 
 def open_source(path: Path, reading: VideoReading | None) -> VideoSource:

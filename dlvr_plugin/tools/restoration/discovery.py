@@ -38,7 +38,7 @@ from dlvr_plugin.data.clips.clip_folders import (
 )
 from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.data.clips.images import decode_frame, read_channels, read_profile
-from dlvr_plugin.data.clips.transparency import read_opacity, without_hidden
+from dlvr_plugin.data.clips.transparency import check_visible, read_opacity, without_hidden
 from dlvr_plugin.data.video.source import FrameSource, TimedImage, VideoSource
 
 
@@ -62,6 +62,7 @@ class ImageSource(FrameSource):
                 check_name(each)
             if self.is_picture:
                 _check_still(path)
+            check_visible(map(self._content, range(len(self._files))), str(path))
         self.announced = len(self._names)
         self._folded_names = {name.casefold() for name in self._names}
 

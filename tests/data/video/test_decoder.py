@@ -223,7 +223,8 @@ def test_interlaced_video_is_rejected_unless_deinterlaced(tmp_path):
 )
 def test_transparency_is_detected(tmp_path, name, opacity, codec, is_transparent):
     source = f'color=red@{opacity}:s=32x32:d=0.1,format=rgba'
-    more = ('-vf', 'split[a][b];[a]palettegen=reserve_transparent=1[p];[b][p]paletteuse') if codec[0] == 'gif' else ()
+    with_opaque_bar = 'pad=40:32,split[a][b];[a]palettegen=reserve_transparent=1[p];[b][p]paletteuse'
+    more = ('-vf', with_opaque_bar) if codec[0] == 'gif' else ()
     pixel_format = () if codec[0] == 'gif' else ('-pix_fmt', codec[1])
     ffmpeg('-f', 'lavfi', '-i', source, *more, '-c:v', codec[0], *pixel_format, str(tmp_path / name))
     assert VideoSource(tmp_path / name).is_transparent == is_transparent
