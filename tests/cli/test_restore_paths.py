@@ -9,6 +9,7 @@ import cv2
 import pytest
 
 from dlvr_plugin.cli.main import main
+from dlvr_plugin.tools.restoration import output
 from tests.cli.restore_files import write_frames, write_model, write_video
 from tests.data.video.ffmpeg_videos import ffmpeg
 from tests.tools.restoration.videos import moving_images
@@ -75,18 +76,29 @@ def test_error_does_not_suggest_force_for_non_dlvr_file(restore, host_log):
 @pytest.mark.parametrize('words', ['Videos/clip --end 1', 'Videos/holiday.mp4'])
 def test_force_moves_frames_that_the_job_does_not_write(restore, words):
     assert restore('Videos/clip -o out') == 0
-    shutil.copy('out/f0.png', 'out/poster.png')
+    copies = ('poster.png', 'poster2.png', 'f0 (1).png', 'f2.png', '00000002.png')
+    for name in copies:
+        shutil.copy('out/f0.png', f'out/{name}')
     Path('out/notes1.txt').write_text('mine')
     with Path('out/f1.png').open('ab') as edited:
         edited.write(b'retouched')
     before = {path.name: path.read_bytes() for path in Path('out').iterdir()}
     assert restore(f'{words} -o out --outscale 2 --force') == 0
-    for name in ('poster.png', 'notes1.txt'):
+    for name in (*copies, 'notes1.txt'):
         assert Path('out', name).read_bytes() == before.pop(name)
     if 'clip' in words:
         del before['f0.png']
     assert {path.name: path.read_bytes() for path in Path('out_kept').iterdir()} == before
-    assert len({cv2.imread(str(path)).shape for path in Path('out').glob('*[0-9].png')}) == 1
+    assert len({cv2.imread(str(path)).shape for path in Path('out').glob('*.png') if path.name not in copies}) == 1
+
+
+def test_force_moves_frames_without_a_hash_of_their_name_only_if_the_input_has_that_name(restore, monkeypatch):
+    with monkeypatch.context() as earlier:
+        earlier.setattr(output, 'frame_tag', lambda mark, stem: str(mark))
+        assert restore('Videos/clip -o out') == 0
+    shutil.copy('out/f0.png', 'out/poster2.png')
+    assert restore('Videos/clip -o out --end 1 --force') == 0
+    assert os.listdir('out_kept') == ['f1.png']
 
 
 @pytest.mark.parametrize('name', ['out.mp4', 'out.mov', 'out.mkv'])

@@ -20,7 +20,7 @@ from dlvr_plugin.stored.datasets import upgrade_description
 PIXELS, GROUND_TRUTH, SOURCE_FILES = 'pixels', 'ground_truth', 'source_files'
 WARNINGS, ANY_SCRIPT, STAMPED = 'warnings', 'any_script', 'stamped'
 REBUILD = 'To rebuild it, run its dlvr data prepare command again with --force.'
-_MARK = re.compile(r'dlvr ([0-9a-f]{12}) ([0-9a-f]{12})')  # MP4 allows 31 characters
+_MARK = re.compile(r'dlvr ([0-9a-f]{12}) ([0-9a-f]{12})(?: [0-9a-f]{8})?')  # MP4 allows 31 characters
 
 
 # Checks that a prepared low-quality dataset belongs to its ground truth, without reading any frames.

@@ -25,7 +25,7 @@ from dlvr_plugin.data.clips.transparency import on_black, resize_opacity, with_a
 from dlvr_plugin.data.video.probe import VideoInfo
 from dlvr_plugin.data.video.source import FrameSource
 from dlvr_plugin.tools.restoration.journal import Plan, RestoreJournal
-from dlvr_plugin.tools.restoration.output_checks import check_targets, earlier_frames, mark_of
+from dlvr_plugin.tools.restoration.output_checks import check_targets, earlier_frames, frame_tag, has_own_name, mark_of
 from dlvr_plugin.tools.restoration.scan import Segment
 from dlvr_plugin.tools.video_writing.concat import Cut, check_container, join_segments
 from dlvr_plugin.tools.video_writing.encoder import (
@@ -266,7 +266,7 @@ class Results:
         self._video = video
         self.bits: Literal[8, 16] = 16 if frame_bits == 16 or (video is not None and video.needs_16_bits) else 8
         self._frames = journal.folder / _FRAMES
-        self._mark = str(mark_of(plan.parameters, video.without if video is not None else ()))
+        self._mark = mark_of(plan.parameters, video.without if video is not None else ())
 
     def write(self, segment: Segment, index: int, image: np.ndarray) -> None:
         """Write a restored RGB frame (H, W, 3) to all outputs. Its bit depth must match ``self.bits``."""
@@ -282,7 +282,8 @@ class Results:
                 image = np.round(image / 257).astype(np.uint8)
             name = self.source.frame_name(index, self.plan.times[index])
             shown = self.source.upright(with_alpha(cv2.cvtColor(image, cv2.COLOR_RGB2BGR), opacity))
-            write_png(self._frames / f'{name}.png', shown, profile=profile, software=self._mark)
+            tag = str(self._mark) if self.source.is_picture else frame_tag(self._mark, name)
+            write_png(self._frames / f'{name}.png', shown, profile=profile, software=tag)
 
     def _duration(self, index: int) -> int:
         times = self.plan.times
@@ -331,7 +332,7 @@ class Results:
                 remove_own(joined)
                 parts = [self._part(each) for each in self.plan.segments]
                 last = self._duration(self.plan.num_frames - 1)
-                self._video.join(parts, joined, self._cut(), last_duration=last, mark=self._mark)
+                self._video.join(parts, joined, self._cut(), last_duration=last, mark=str(self._mark))
                 stamp_video(joined)
         check_targets(self.targets, self.journal, self.source, replaces=replaces)  # files may have appeared since
         self.journal.begin_finishing()
@@ -350,13 +351,8 @@ class Results:
     def _move_other_frames(self, folder: Path) -> None:
         """Move the frames of an earlier run that this job does not replace, so that the sequence is from one run."""
         names = {self.source.frame_name(index, pts) for index, pts in enumerate(self.plan.times)}
-        others = [
-            path
-            for path in earlier_frames(folder, self.source)
-            # A copy under another name, such as poster.png, is not part of a sequence.
-            if path.stem not in names and (self.source.has_frame_name(path.stem) or any(map(str.isdigit, path.stem)))
-        ]
-        if others:
+        earlier = earlier_frames(folder, self.source)
+        if others := [path for path in earlier if path.stem not in names and has_own_name(path, self.source)]:
             make_folder(kept := free_name(folder, '_kept'))
             for path in others:
                 shutil.move(path, kept / path.name)

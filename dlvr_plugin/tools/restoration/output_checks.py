@@ -3,6 +3,7 @@
 import hashlib
 import json
 import os
+import zlib
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
@@ -11,6 +12,7 @@ from typing import Any
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.outputs import check_output, earlier_output_error, foreign_file_error
 from dlvr_plugin.core.filesystem.removal import is_plain_file
+from dlvr_plugin.data.clips.images import read_software
 from dlvr_plugin.data.clips.provenance import Mark, read_mark
 from dlvr_plugin.data.video.source import FrameSource
 from dlvr_plugin.tools.restoration.journal import RestoreJournal
@@ -21,7 +23,7 @@ _OUTPUT_KEYS = ('video_result', 'frames_result')
 
 # Provenance tags, which identify restored outputs by embedding hashes of the input and the options.
 # Videos store the hashes in the encoder tag of the video stream, the only field that MP4, MOV and Matroska all support.
-# PNG frames store them in the Software field.
+# PNG frames store them in the Software field, followed by a hash of their name.
 
 
 def mark_of(parameters: Mapping[str, Any], without: Sequence[str] = ()) -> Mark:
@@ -35,6 +37,19 @@ def mark_of(parameters: Mapping[str, Any], without: Sequence[str] = ()) -> Mark:
 
 def _hash(values: Mapping[str, Any]) -> str:
     return hashlib.sha256(json.dumps(values, sort_keys=True).encode()).hexdigest()[:12]
+
+
+def frame_tag(mark: Mark, stem: str) -> str:
+    """Return the Software field of the frame ``stem``. The hash of the name distinguishes it from a user's copy."""
+    return f'{mark} {zlib.crc32(os.fsencode(stem)):08x}'
+
+
+def has_own_name(path: Path, source: FrameSource) -> bool:
+    """Return True if ``dlvr restore`` has given a frame its name. Without a hash, it must be a name of ``source``."""
+    if (mark := read_mark(path)) is None:
+        return False
+    tag = read_software(path)
+    return source.has_frame_name(path.stem) if tag == str(mark) else tag == frame_tag(mark, path.stem)
 
 
 def is_result(path: Path) -> bool:
