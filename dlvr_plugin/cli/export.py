@@ -82,8 +82,14 @@ def run(args: argparse.Namespace) -> None:
 
     from dlvr_plugin.core.filesystem.files import make_folder
     from dlvr_plugin.core.filesystem.outputs import check_output
-    from dlvr_plugin.tools.conversion.weight_files import is_exported_weights, without_folders
-    from dlvr_plugin.weights.checkpoint import description_in, key_to_restore_with, read_checkpoint, weights_in
+    from dlvr_plugin.tools.conversion.weight_files import is_exported_weights
+    from dlvr_plugin.weights.checkpoint import (
+        description_in,
+        key_to_restore_with,
+        read_checkpoint,
+        weights_in,
+        without_folders,
+    )
     from dlvr_plugin.weights.foreign_names import PARAM_KEYS, from_mmagic, is_whole_model
     from dlvr_plugin.weights.model_zoo import is_onnx, reject_onnx
 

@@ -9,7 +9,7 @@ from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.filesystem.outputs import check_output
-from dlvr_plugin.tools.conversion.weight_files import is_exported_weights, without_folders
+from dlvr_plugin.tools.conversion.weight_files import is_exported_weights
 from dlvr_plugin.tools.engine.model_files import load_model
 from dlvr_plugin.tools.engine.onnx_export import (
     OnnxStep,
@@ -21,6 +21,7 @@ from dlvr_plugin.tools.engine.onnx_export import (
     metadata_of,
     with_metadata,
 )
+from dlvr_plugin.weights.checkpoint import without_folders
 from dlvr_plugin.weights.model_zoo import is_onnx
 
 _SCRIPT = files('dlvr_plugin.tools.engine') / 'templates' / 'restore.vpy'

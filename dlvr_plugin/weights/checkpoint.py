@@ -13,7 +13,7 @@ import os
 import zipfile
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
-from pathlib import Path
+from pathlib import Path, PureWindowsPath
 from typing import Any, BinaryIO
 
 import torch
@@ -50,17 +50,39 @@ def describe_network(opt: Mapping[str, Any], label: str) -> dict[str, Any] | Non
     """Build the architecture metadata to save with a network, or return None if the options do not define the network.
 
     ``label`` is ``net_g``, ``net_t`` or ``net_d``. The result is a dict of plain values with the keys ``network`` (the
-    network's options), ``scale``, ``run`` and ``version``.
+    network's options), ``scale``, ``run`` and ``version``. Checkpoints are shared, so the absolute paths of initial
+    weights are removed. Other paths stay, because a custom network cannot be built again without them.
     """
     network = opt.get(label.replace('net_', 'network_'))
     if not isinstance(network, Mapping):
         return None
+    network = plain(network)
+    if label != 'net_t':  # a custom T is built from all of its options
+        is_detected = network.get('type') == 'SpandrelNet'
+        network |= without_folders({key: network[key] for key in network if is_detected or str(key).endswith('_path')})
     return {
         'version': __version__,
         'run': str(opt.get('name', '')),
         'scale': opt.get('scale', 1),
-        'network': plain(network),
+        'network': network,
     }
+
+
+def without_folders(value: Any, key: object = '') -> Any:
+    """Remove the absolute paths from a network description, because they name the user and the machine's folders.
+
+    An option that ends in ``_path`` becomes None, because the checkpoint contains that subnetwork's weights.
+
+    >>> without_folders({'network': {'spynet_path': '/home/me/spynet.pth', 'path': '/home/me/net.pth', 'act': 'relu'}})
+    {'network': {'spynet_path': None, 'path': 'net.pth', 'act': 'relu'}}
+    """
+    if isinstance(value, dict):
+        return {name: without_folders(each, name) for name, each in value.items()}
+    if isinstance(value, list | tuple):
+        return [without_folders(each) for each in value]
+    if isinstance(value, str) and (path := PureWindowsPath(value)).root and path.name:  # also parses POSIX paths
+        return None if str(key).endswith('_path') else path.name
+    return value
 
 
 def with_free_center(network: Mapping[str, Any]) -> dict[str, Any]:

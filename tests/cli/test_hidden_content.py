@@ -205,7 +205,7 @@ def test_output_contains_no_absolute_path(tmp_path, command):
     folder = tmp_path / 'in'
     write_video(folder / 'a.mp4', (2,))
     network = NETWORKS['BasicVSR'] | {'spynet_path': str(folder / 'spynet.pth')}
-    description = describe_network({'name': 'run', 'scale': 4, 'network_g': network}, 'net_g')
+    description = {'run': 'run', 'scale': 4, 'network': network}  # as earlier releases have saved it
     weights = tiny_generator('BasicVSR').net.state_dict()
     write_checkpoint(folder / 'vsr.pth', {'params': weights, 'description': description})
     if 'esrgan' in command or 'old' in command:
@@ -220,3 +220,18 @@ def test_output_contains_no_absolute_path(tmp_path, command):
     assert not [path for path in files if tmp_path.name.encode() in path.read_bytes()]
     if command.startswith(('export {0}/vsr', 'blend')):
         load_network(command.split()[-1])
+
+
+@pytest.mark.parametrize(
+    ('network', 'changes'),
+    [
+        ({'type': 'IconVSR', 'spynet_path': '/ann/a.pth', 'edvr_path': r'C:\ann\b.pth'},
+         {'spynet_path': None, 'edvr_path': None}),
+        ({'type': 'SpandrelNet', 'path': '/ann/a.pth'}, {'path': 'a.pth'}),
+        ({'type': 'Custom', 'kernel_file': '/ann/a.npy'}, {}),  # its constructor reads the file
+    ],
+)  # fmt: skip
+def test_training_checkpoint_has_only_the_absolute_paths_that_loading_requires(network, changes):
+    opt = {'network_g': dict(network)}
+    assert describe_network(opt, 'net_g')['network'] == network | changes
+    assert opt == {'network_g': network}

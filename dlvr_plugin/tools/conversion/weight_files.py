@@ -1,7 +1,6 @@
 """Blends two checkpoints, and recognizes exported weights."""
 
-from pathlib import Path, PureWindowsPath
-from typing import Any
+from pathlib import Path
 
 import torch
 from safetensors import SafetensorError, safe_open
@@ -15,29 +14,13 @@ from dlvr_plugin.weights.checkpoint import (
     key_to_restore_with,
     read_checkpoint,
     weights_in,
+    without_folders,
 )
 from dlvr_plugin.weights.foreign_names import is_whole_model, with_basicsr_names
 from dlvr_plugin.weights.model_zoo import reject_onnx
 
 PYTORCH_SUFFIXES = ('.pth', '.pt', '.ckpt')
 EXPORT = 'export'  # the key that distinguishes an exported PyTorch file from other checkpoints
-
-
-def without_folders(value: Any, key: object = '') -> Any:
-    """Remove the absolute paths from a network description, because they name the user and the machine's folders.
-
-    An option that ends in ``_path`` becomes None, because the checkpoint contains that subnetwork's weights.
-
-    >>> without_folders({'network': {'spynet_path': '/home/me/spynet.pth', 'path': '/home/me/net.pth', 'act': 'relu'}})
-    {'network': {'spynet_path': None, 'path': 'net.pth', 'act': 'relu'}}
-    """
-    if isinstance(value, dict):
-        return {name: without_folders(each, name) for name, each in value.items()}
-    if isinstance(value, list | tuple):
-        return [without_folders(each) for each in value]
-    if isinstance(value, str) and (path := PureWindowsPath(value)).root and path.name:  # also parses POSIX paths
-        return None if str(key).endswith('_path') else path.name
-    return value
 
 
 def blend(first_path: Path, second_path: Path, share: float, *, keeps_folders: bool = False) -> bytes:
