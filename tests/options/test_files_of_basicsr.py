@@ -47,6 +47,8 @@ TEST_OF_CLIPS = {**CLIPS, **{key: None for key in CLIPS if key.startswith(('trai
           'save_img': True, 'suffix': 'x', 'crop_border': 4}, []),
         ({'datasets.train.use_shuffle': True}, []),
         ({**VIMEO, 'datasets.train.use_shuffle': True}, []),
+        ({**CLIPS, 'datasets.val': {**CLIPS['datasets.val'], 'type': 'ClipTestDataset', 'use_shuffle': False,
+          'num_worker_per_gpu': 1, 'batch_size_per_gpu': 1, 'dataset_enlarge_ratio': 1, 'prefetch_mode': None}}, []),
         ({'datasets.val.color': 'n', 'datasets.val.cache_data': False}, ['datasets.val.cache_data']),
         ({'val.metrics.niqe': {'type': 'calculate_niqe', 'crop_border': 4, 'test_y_channel': False}},
          ['val.metrics.niqe.test_y_channel']),
