@@ -2,11 +2,14 @@ import pytest
 import torch
 from basicsr.losses import build_loss
 from basicsr.models import build_model
+from skimage import data
+from torchvision.transforms.functional import gaussian_blur
 
 from dlvr_plugin.archs import LossNetT
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.losses import (
     ContentMatchingLoss,
+    DiscriminativeSpaceLoss,
     HuberLoss,
     RelationMatchingLoss,
     content_matching,
@@ -104,6 +107,15 @@ def test_default_shift_leaves_no_fixed_pattern_in_the_gradient():
         return total.std() / total.mean()
 
     assert pattern(ContentMatchingLoss()) < pattern(ContentMatchingLoss(random_shift=0)) / 2
+
+
+def test_default_pixel_weight_keeps_its_measured_balance_with_the_bundled_t():
+    """The mixing results were measured with both weights at 1. A T with a ratio of 0.03 caused a grid."""
+    gt = torch.from_numpy(data.stereo_motorcycle()[0][200:328, 300:428]).permute(2, 0, 1)[None] / 255
+    output = gaussian_blur(gt, 7, 1.5).requires_grad_()
+    losses = HuberLoss(), DiscriminativeSpaceLoss()
+    pixel, features = (torch.autograd.grad(loss(output, gt), output)[0].norm() for loss in losses)
+    assert float(pixel / features) == pytest.approx(0.087, rel=0.2)
 
 
 def test_validation_with_the_default_shift_compares_whole_frames():
