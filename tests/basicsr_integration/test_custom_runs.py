@@ -14,6 +14,7 @@ import lmdb
 import pytest
 import torch
 from basicsr.archs import build_network
+from basicsr.models.sr_model import SRModel
 from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
@@ -367,6 +368,24 @@ def test_layers_that_the_model_replaces_are_also_frozen(entry_point, opt):
     opt['model_type'], opt['network_g']['kinds'] = 'ReplacesLayers', ['batch', 'batch']
     opt['train'].update(freeze_g=['body.0'], freeze_norm_g=True)
     assert changed_by(entry_point, opt) == {'body.1.weight', 'body.1.bias', 'tail.weight', 'tail.bias'}
+
+
+def test_frozen_layer_that_the_model_renames_stops_the_run(entry_point, opt, host_log, monkeypatch):
+    def wrap_first_layer(model, original=SRModel.init_training_settings):
+        model.net_g.body[0] = torch.nn.Sequential(deepcopy(model.net_g.body[0]))
+        original(model)
+
+    monkeypatch.setattr(SRModel, 'init_training_settings', wrap_first_layer)
+    opt['train']['freeze_g'] = ['body.0.weight']
+    assert entry_point(opt) == 1
+    assert all(part in host_log[-1] for part in ('the model has replaced', 'allow: [ignored_options]'))
+
+
+def test_changed_network_is_not_resumed(entry_point, opt, host_log):
+    assert entry_point(opt) == 0
+    opt['network_g']['recomputes'] = True  # the saved tensors still fit, so no other check would stop the run
+    assert extend(entry_point, opt) == 1
+    assert all(part in host_log[-1] for part in ('network_g.recomputes', 'allow: [changed_options]'))
 
 
 def test_resuming_accepts_another_spelling(entry_point, opt, host_log):

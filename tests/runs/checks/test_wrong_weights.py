@@ -71,6 +71,15 @@ def test_weights_with_nan_stop_the_run(entry_point, opt, host_log, is_train):
     assert 'allow: [non_finite_weights]' in host_log[-1]
 
 
+def test_nan_that_no_step_would_meet_stops_the_run(entry_point, clip_root, host_log):
+    opt = tiny_options(clip_root, init_t_iters=0, total_iter=1)
+    weights = build_network(opt['network_t']).state_dict()
+    weights['extractor.0.norm.running_var'].fill_(torch.nan)  # T trains with the statistics of its batch
+    torch.save({'params': weights}, file := clip_root / 'net_t.pth')
+    opt['path']['pretrain_network_t'] = str(file)
+    assert_stops_unless_allowed(entry_point, opt, host_log, 'non_finite_weights')
+
+
 def test_stock_test_without_weights_only_gets_a_warning(pipeline, opt, host_log):
     opt['val']['metrics'] = {'psnr': {'type': 'calculate_psnr', 'crop_border': 0}}
     pipeline(as_test(opt))
