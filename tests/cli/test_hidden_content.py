@@ -185,6 +185,17 @@ def test_audio_that_an_edit_list_hides_is_not_copied(out):
         assert 0.19 < sum(frame.samples for frame in file.decode(audio=0)) / 44100 < 0.35
 
 
+@pytest.mark.parametrize(('out', 'lengths'), [('out.mkv', [5]), ('out.mp4', [5, 5])])
+def test_second_video_stream_is_dropped_if_its_trimmed_frames_would_play(out, lengths, host_log):
+    video('long.mp4', '-map', '0', '-map', '0', *X264, images=[RGBA] * 30)
+    ffmpeg('-ss', '1', '-i', 'in/long.mp4', '-map', '0', '-c', 'copy', 'trimmed.mp4')
+    assert dlvr(f'restore trimmed.mp4 --model net_g.pth -o {out}') == 0
+    with av.open(out) as file:
+        shown = [packet.stream.index for packet in file.demux() for _ in packet.decode()]
+    assert np.bincount(shown).tolist() == lengths
+    assert any('is dropped' in line for line in host_log) == (len(lengths) == 1)
+
+
 @pytest.mark.extended
 @pytest.mark.parametrize(
     'command',

@@ -210,6 +210,7 @@ class KeptStream:
         self._last: int | None = None
         # MP4 requires increasing audio and video timestamps. In Matroska, packets can be shorter than its 1 ms tick.
         self._least_step = int(stream.type in ('audio', 'video') and target.format.name != 'matroska')
+        self._shows_all_frames = stream.type == 'video' and target.format.name not in ('mp4', 'mov')  # no edit list
         self._encoded: EncodedSound | EncodedText | None = None
         if isinstance(stream, AttachmentStream):
             target.add_attachment(stream.name or 'attachment', stream.mimetype or '', stream.data)
@@ -226,7 +227,9 @@ class KeptStream:
             copy_stream_facts(stream, self._encoded.stream)
 
     def packets(self, packet: Packet) -> Iterable[Packet]:
-        """Return the output packets for a source packet."""
+        """Return the output packets for a source packet. Raise ValueError if the container would reveal a cut part."""
+        if self._shows_all_frames and packet.is_discard and (packet.pts or 0) < 0:  # later frames need it for decoding
+            raise ValueError('the container cannot hide the frames before the start of an edit list')
         if self._encoded is not None:
             return self._encoded.encode(packet)
         if packet.dts is not None and self._last is not None and packet.dts < self._last + self._least_step:
