@@ -81,7 +81,7 @@ def compare_pairs(opt: Mapping[str, Any], section: str, pairs: Sequence[Pair], n
     inputs = f'datasets.{section}.dataroot_lq ({stored})'
     check = 'Make both versions start at the same frame. To list the affected clips, run dlvr data check FILE.yml.'
     if stored and statistics.median(map(_similarity, pairs, plain)) < 1:
-        return StartingPoint(None, [f'{inputs} does not show the same frames as the ground truth. {check}'])
+        return StartingPoint(None, [f'{inputs} does not seem to show the same frames as the ground truth. {check}'])
     shift = _find_shift(pairs, plain) if stored else None
     # A degradation that shifts the frames can look like a delay. The model that expects it removes that shift.
     only_middle = not (shift and shift.late)
@@ -95,10 +95,10 @@ def compare_pairs(opt: Mapping[str, Any], section: str, pairs: Sequence[Pair], n
             return StartingPoint(gain, [_describe_other_frame(section, offset)])
         shift = _find_shift(pairs, restored)
     if shift and shift.late:
-        return StartingPoint(gain, [f'{inputs} is at least {shift}. {check}'])
+        return StartingPoint(gain, [f'{inputs} seems to be at least {shift}. {check}'])
     # The real blur of a few test frames is not centered.
     if shift and restored and (section == 'train' or pairs[0].truth.shape != pairs[0].lq.shape[-2:]):
-        effect = 'fine-tuning would report a false gain' if section == 'train' else 'the scores are too low'
+        effect = 'fine-tuning may report a false gain' if section == 'train' else 'the scores may be too low'
         cause = 'The pairs are misaligned, or the' if stored else 'The'
         found = f'On datasets.{section}, the output of network_g is about {shift}, so {effect}.'
         return StartingPoint(gain, [f'{found} {cause} weights expect another degradation. {_DEGRADATIONS}'])
@@ -126,9 +126,9 @@ def _describe_loss(opt: Mapping[str, Any], section: str, gain: float | None) -> 
 
 def _describe_other_frame(section: str, offset: int) -> str:
     return (
-        f'network_g restores the wrong frame for datasets.{section}: its output shows the input {abs(offset)} frame(s) '
-        f'{"after" if offset > 0 else "before"} the ground truth. Make it restore the middle frame, for example with '
-        'center_frame_idx: ~.'
+        f'network_g seems to restore the wrong frame for datasets.{section}: its output resembles the input '
+        f'{abs(offset)} frame(s) {"after" if offset > 0 else "before"} the ground truth. Make it restore the middle '
+        'frame, for example with center_frame_idx: ~.'
     )
 
 

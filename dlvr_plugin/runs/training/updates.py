@@ -127,7 +127,7 @@ class BalanceMonitor:
             )
         if max(real, fake) > 0.99 and min(real, fake) < 0.01:
             return found + (
-                'T has collapsed to a single class and provides no training signal. Resume from an earlier '
+                'T has collapsed to a single class and may no longer guide the generator. Resume from an earlier '
                 'checkpoint with a lower train.optim_t.lr, or pretrain T for longer with train.init_t_iters.'
             )
         if max(abs(real - 0.5), abs(fake - 0.5)) < 0.02:

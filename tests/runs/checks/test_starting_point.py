@@ -41,11 +41,11 @@ def _clips(tmp_path, monkeypatch):
     [
         ('--degradation BI', {}, None),
         ('--degradation BD_centered', {}, None),
-        ('--degradation BD', {}, 'too far right, so fine-tuning would report a false gain'),
+        ('--degradation BD', {}, 'too far right, so fine-tuning may report a false gain'),
         ('--lq lq', {}, None),
         ('--lq lq', {'start': 2}, '2 frames early'),
         ('--lq lq', {'start': -1}, '1 frame late'),
-        ('--lq lq', {'start': 40}, 'does not show the same frames'),
+        ('--lq lq', {'start': 40}, 'does not seem to show the same frames'),
     ],
 )
 def test_both_commands_report_a_mismatch(flags, lq, warning, host_log, capsys):
