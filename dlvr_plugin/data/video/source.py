@@ -309,7 +309,7 @@ class VideoSource(FrameSource):
                 if orders.count('tff') == _COMBED_FRAMES or orders.count('bff') == _COMBED_FRAMES:
                     self._has_combing = True
                     get_logger().warning(
-                        f'{self.path} is interlaced near {float(frame.pts * frame.time_base):.1f} s. To deinterlace '
+                        f'{self.path} looks interlaced near {float(frame.pts * frame.time_base):.1f} s. To deinterlace '
                         f'all frames, use --deinterlace --field-order {orders[0]}.'
                     )
             yield frame
@@ -317,8 +317,8 @@ class VideoSource(FrameSource):
     def _warn_lost_frames(self, seconds: float) -> None:
         if not self._has_lost_frames:
             get_logger().warning(
-                f'{self.path} has no steady 3:2 cadence near {seconds:.1f} s, so --inverse-telecine drops real frames '
-                'there, and possibly later. If the motion looks jerky, use --double-rate instead.'
+                f'{self.path} has no steady 3:2 cadence near {seconds:.1f} s, so --inverse-telecine may drop real '
+                'frames there and later. If the motion looks jerky, use --double-rate instead.'
             )
         self._has_lost_frames = True
 
