@@ -172,8 +172,8 @@ class DiscriminativeSpaceLoss(MatchingLoss):
                 f'{type(self).__name__} is in eval() mode, so its loss network does not learn despite train_t. Call '
                 'its train() method. For validation, use torch.no_grad().'
             )
-        dtype = self.learning.follow(output)
-        return self.feature_loss(*self._frozen_features(output.to(dtype), gt.to(dtype)))
+        self.learning.follow(output)
+        return self.feature_loss(*self._frozen_features(output, gt))
 
     def _loss_of_pass(self, joint: JointPass) -> Tensor:
         return self.feature_loss(joint.gen_features, [each.detach() for each in joint.gt_features])

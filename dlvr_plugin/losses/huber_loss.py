@@ -2,6 +2,7 @@
 
 from typing import Any
 
+import torch
 from torch import Tensor, nn
 
 from dlvr_plugin.core.declarations import check_arguments
@@ -60,6 +61,8 @@ class HuberLoss(nn.Module):
             )
         if pred.dim() == target.dim():
             report_narrow_output(self, pred, target)
+        dtype = torch.promote_types(pred.dtype, target.dtype)  # with two types, the backward pass would fail
+        pred, target = pred.to(dtype), target.to(dtype)
         return self.loss_weight * huber_loss(pred, target, weight, delta=self.delta, reduction=self.reduction)
 
 

@@ -160,6 +160,8 @@ class MatchingLoss(nn.Module):
 
     def _frozen_features(self, output: Tensor, gt: Tensor) -> tuple[Features, Features]:
         """Return the features of the result of ``_as_clips``, without updating T."""
+        dtype = next(self.net_t.parameters(), output).dtype  # the output may come from an autocast region
+        output, gt = output.to(dtype), gt.to(dtype)
         # The default shift only shapes the gradient, so a validation gets the same value in every call.
         if self.random_shift is not None or (torch.is_grad_enabled() and output.requires_grad):
             shift, flip = self._shift_for(gt)

@@ -155,3 +155,11 @@ def test_states_are_not_mistaken_for_a_loss_network(tmp_path, param_key):
     for name, message in (('4.state', 'training state.*net_t_'), ('criterion.pth', 'LearnedPerceptualLoss.*net_t_')):
         with pytest.raises(CheckpointError, match=message):
             DiscriminativeSpaceLoss(path=str(tmp_path / name), param_key=param_key)
+
+
+@pytest.mark.parametrize('dtypes', [(torch.bfloat16, torch.float32), (torch.float32, torch.float64)])
+def test_frames_of_another_type_are_converted_to_the_type_of_t(dtypes):
+    criterion, (output, gt) = DiscriminativeSpaceLoss(random_shift=0), (torch.rand(1, 3, 32, 32).to(x) for x in dtypes)
+    loss = criterion(output.requires_grad_(), gt)
+    assert loss == criterion(output.float(), gt.float())
+    assert torch.autograd.grad(loss, output)[0].any()

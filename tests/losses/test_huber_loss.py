@@ -88,3 +88,10 @@ def test_shapes_that_would_compare_the_wrong_values_are_rejected(output, gt):
 def test_constant_gray_and_shared_targets_are_broadcast(shape):
     output, gt = torch.rand(2, 3, 8, 8), torch.rand(shape)
     assert HuberLoss()(output, gt) == HuberLoss()(output, gt.expand_as(output))
+
+
+@pytest.mark.parametrize('dtypes', [(torch.bfloat16, torch.float32), (torch.float32, torch.float64)])
+def test_output_and_target_of_different_types_have_a_gradient(dtypes):
+    pred, target = (torch.rand(2, 3, 4, 4).to(each) for each in dtypes)
+    (gradient,) = torch.autograd.grad(HuberLoss()(pred.requires_grad_(), target), pred)
+    torch.testing.assert_close(gradient, *torch.autograd.grad(by_definition(pred, target, 0.01).mean(), pred))
