@@ -1,6 +1,6 @@
 """The base of the three losses that compare frames in the features of a loss network T."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Annotated, Any
 
@@ -87,6 +87,10 @@ class MatchingLoss(nn.Module):
     def train(self, mode: bool = True) -> 'MatchingLoss':
         """Set the training mode, but always keep a frozen loss network in evaluation mode."""
         return super().train(mode and 'net_t' not in self._modules)
+
+    def _apply(self, fn: Callable[[Tensor], Tensor], *args: Any, **kwargs: Any) -> Any:
+        """Keep T's layout, because ``to(memory_format=torch.channels_last)`` rejects weights with five dimensions."""
+        return super()._apply(lambda x: fn(x.detach()[..., None])[..., 0] if x.dim() == 5 else fn(x), *args, **kwargs)
 
     def default_settings(self) -> dict[str, Any]:
         """Return the settings that the caller has left to their defaults, for a training state."""

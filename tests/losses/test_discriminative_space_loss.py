@@ -163,3 +163,11 @@ def test_frames_of_another_type_are_converted_to_the_type_of_t(dtypes):
     loss = criterion(output.requires_grad_(), gt)
     assert loss == criterion(output.float(), gt.float())
     assert torch.autograd.grad(loss, output)[0].any()
+
+
+def test_owner_of_a_frozen_loss_converts_to_channels_last():
+    criterion, frames = DiscriminativeSpaceLoss(), torch.rand(2, 1, 3, 32, 32)
+    expected = criterion(*frames).item()
+    torch.nn.ModuleList([criterion]).to('cpu', torch.float64, memory_format=torch.channels_last)
+    loss = criterion(*frames)
+    assert (loss.item(), loss.dtype) == (pytest.approx(expected), torch.float64)
