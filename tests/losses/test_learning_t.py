@@ -199,6 +199,15 @@ def test_t_that_is_changed_after_construction_learns_and_resumes(change):
     assert_identical(*(gradient_of(each, *batch(1)) for each in (criterion, resumed)))
 
 
+def test_t_in_channels_last_format_takes_the_same_step():
+    criterion, (output, gt) = tiny(), batch(0)
+    converted = copy.deepcopy(criterion)
+    converted.net_t.to(memory_format=torch.channels_last_3d)
+    for each in (criterion, converted):
+        gradient_of(each, output.double(), gt)
+    torch.testing.assert_close(converted.state_dict(), criterion.state_dict())
+
+
 def test_learning_rate_can_be_changed():
     criterion = tiny()
     before, criterion.lr = copy.deepcopy(list(criterion.net_t.parameters())), 0.0

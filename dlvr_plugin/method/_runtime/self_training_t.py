@@ -118,7 +118,9 @@ class SelfTrainingT(nn.Module):
         is_usable = norm.isfinite() & (norm > 0)  # stays a tensor, because a Python condition would wait for the GPU
         self._shift.follow(self.steps)
         with torch.no_grad():
-            update = self._fused_adam if has_fused_adam(self.steps.device) else self._plain_adam
+            # The fused kernel pairs values by their position in memory, and the caller may have changed T's layout.
+            is_fused = has_fused_adam(self.steps.device) and all(each.is_contiguous() for each in parameters)
+            update = self._fused_adam if is_fused else self._plain_adam
             update(parameters, gradient, is_usable)
             self.steps.add_(is_usable)
         self._shift.advance(self.steps)
