@@ -65,7 +65,7 @@ class DiscriminativeSpaceLoss(MatchingLoss):
     """
 
     accepts_windows = True
-    said_no_window = said_eval = False
+    said_no_window = said_eval = has_checked_range = False
 
     def __init__(
         self,
@@ -158,6 +158,7 @@ class DiscriminativeSpaceLoss(MatchingLoss):
     def _learn(self, output: Tensor, gt: Tensor) -> Tensor:
         is_trainable = any(each.requires_grad for each in self.net_t.parameters())
         if is_trainable and self.training and torch.is_grad_enabled():
+            self._check_range(gt)
             shift, flip = self._shift_for(gt, spare=1)
             return self.learning(output, gt, match=self._loss_of_pass, shift=shift, flip=flip)
         if (
@@ -174,6 +175,19 @@ class DiscriminativeSpaceLoss(MatchingLoss):
             )
         self.learning.follow(output)
         return self.feature_loss(*self._frozen_features(output, gt))
+
+    def _check_range(self, gt: Tensor) -> None:
+        """Warn if the first ground truth is far outside [0, 1]. Reading later ones would wait for the GPU."""
+        if self.has_checked_range or gt.is_meta or not gt.numel():
+            return
+        self.has_checked_range = True
+        lowest, highest = torch.stack(gt.aminmax()).tolist()
+        if lowest < -0.25 or highest > 2:
+            get_logger().warning(
+                f'{type(self).__name__} expects frames in [0, 1], but the ground truth ranges from {lowest:.3g} to '
+                f'{highest:.3g}. A learning T normalizes its input, so a wider range weakens its gradient relative to '
+                'the pixel loss. Rescale the frames for this loss, or multiply loss_weight by the width of their range.'
+            )
 
     def _loss_of_pass(self, joint: JointPass) -> Tensor:
         return self.feature_loss(joint.gen_features, [each.detach() for each in joint.gt_features])
