@@ -29,6 +29,7 @@ def build_loss_network(path: str | None, param_key: str | None, network_t: Mappi
 
     content = checkpoint.read_checkpoint(path)
     weights = _trained_in_loss(content, path) or checkpoint.weights_in(content, path, param_key)
+    weights = _trained_in_loss(weights, path) or weights  # a loss's state under a key of the user's checkpoint
     if any(name.startswith('net_t.') for name in weights) and 'exp_avg' in weights:
         raise CheckpointError(f'{path} is a state of LearnedPerceptualLoss, whose T cannot be frozen. {_USE_NET_T}')
     arguments = dict(network_t or (checkpoint.description_in(content, path) or {}).get('network', {}))

@@ -119,6 +119,12 @@ def test_validation_leaves_t_unchanged_and_equals_the_frozen_loss(tmp_path):
     assert_identical(criterion.state_dict(), before)
 
 
+def test_t_is_read_from_a_state_under_a_key_of_a_checkpoint(tmp_path):
+    torch.save({'epoch': 1, 'criterion': (criterion := tiny()).state_dict()}, tmp_path / 'run.pth')
+    loaded = tiny(path=str(tmp_path / 'run.pth'), param_key='criterion')
+    assert_identical(loaded.net_t.state_dict(), criterion.net_t.state_dict())
+
+
 def test_file_with_two_learning_losses_is_rejected(tmp_path):
     torch.save(CombinedLoss(losses=[tiny(), tiny()]).state_dict(), tmp_path / 'loss.pth')
     with pytest.raises(CheckpointError, match='losses.0, losses.1'):
