@@ -13,7 +13,7 @@ from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built, FieldsOf, annotat
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.core.versions import uncompiled
 from dlvr_plugin.losses.loss_network_file import build_loss_network
-from dlvr_plugin.losses.matching_loss import Features, MatchingLoss, Shift, checked_network
+from dlvr_plugin.losses.matching_loss import Features, MatchingLoss, Shift, check_architecture, checked_network
 from dlvr_plugin.method._runtime.calls import note_call, warn_caller
 from dlvr_plugin.method._runtime.learning_t import LearningT
 from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
@@ -90,6 +90,7 @@ class DiscriminativeSpaceLoss(MatchingLoss):
         check_arguments(DiscriminativeSpaceLoss, {'train_t': train_t, **learning})
         super().__init__(loss_weight, random_shift, flips, matching)
         if train_t:
+            check_architecture(network_t)
             start = str(BUNDLED_T) if path is None and not network_t else path
             self.learning = LearningT(partial(build_loss_network, start, param_key, network_t), **learning)
             origin = 'random' if start is None else f'from {path or "the bundled T"}'

@@ -35,6 +35,15 @@ def checked_network(value: Any) -> Any:
     return value
 
 
+def check_architecture(network_t: Any) -> None:
+    """Raise InvalidTypeError unless the argument ``network_t`` is a mapping or None."""
+    if not isinstance(network_t, Mapping | None):
+        raise InvalidTypeError(
+            f'network_t must be a section such as {{type: LossNetT}}, got {type(network_t).__name__}. To use a network '
+            'that you have built, assign it to the attribute net_t of the loss.'
+        )
+
+
 class MatchingLoss(nn.Module):
     """Holds T, and prepares the frames for it. ``DiscriminativeSpaceLoss`` describes the arguments.
 
@@ -70,6 +79,7 @@ class MatchingLoss(nn.Module):
         super().__setattr__(name, value)
 
     def _freeze(self, path: str | None, param_key: str | None, network_t: Mapping[str, Any] | None) -> None:
+        check_architecture(network_t)
         if path is None and network_t:
             raise InvalidValueError(
                 'network_t requires a checkpoint to load, because an untrained T that stays frozen has no effect. Set '

@@ -288,3 +288,10 @@ def test_freezing_all_of_t_gives_a_frozen_loss_with_a_random_shift():
 def test_assigned_t_must_be_a_module(train_t, value):
     with pytest.raises(InvalidTypeError, match=f'net_t.*{value}.*path'):
         DiscriminativeSpaceLoss(train_t=train_t).net_t = value
+
+
+@pytest.mark.parametrize('train_t', [False, True])
+@pytest.mark.parametrize('value', [nn.Identity(), 'LossNetT'])
+def test_network_t_must_be_a_section(train_t, value):
+    with pytest.raises(InvalidTypeError, match=f'network_t.*{type(value).__name__}.*net_t'):
+        DiscriminativeSpaceLoss(train_t=train_t, network_t=value)

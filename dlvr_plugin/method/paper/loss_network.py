@@ -101,7 +101,8 @@ class LossNetwork(nn.Module):
         if channels != self.num_in_ch:
             raise InvalidValueError(
                 f'LossNetT expects input with {self.num_in_ch} channels, got {channels} (shape {tuple(clip.shape)}). '
-                f'Set network_t.num_in_ch to {channels}.'
+                f'Put the channels directly before the height and width, '
+                f'or train a T with network_t.num_in_ch: {channels}.'
             )
         smallest = 2**self.num_layers
         if min(height, width) < smallest:
