@@ -170,11 +170,11 @@ def _path(name: str, model: ModelOptions) -> Section:
                 options[f'{prefix}_{letter}'] = replace(option, doc=doc)
     patterns = {rf'{prefix}_\w+': option for prefix, option in of_a_network.items()}
     letters = ''.join(model.networks) if model.is_known else 'any'
-    renamed = {f'pretrain_model_{letter}': f'BasicSR renamed it to pretrain_network_{letter}.' for letter in 'gd'}
+    moved = {f'pretrain_model_{letter}': f'BasicSR renamed it to pretrain_network_{letter}.' for letter in 'gd'}
+    if model.is_known and 't' not in model.networks:
+        moved['pretrain_network_t'] = 'This model has no network_t. To load the T of a loss, set path in that loss.'
     unread = _unread(name, model, [f'{prefix}_d' for prefix in of_a_network], options)
-    return Section(
-        options, {} if model.is_known else patterns, elsewhere=renamed, unread=unread, name=f'path.{letters}'
-    )
+    return Section(options, {} if model.is_known else patterns, elsewhere=moved, unread=unread, name=f'path.{letters}')
 
 
 @once_a_registry

@@ -153,6 +153,13 @@ def test_model_starts_from_the_bundled_t_by_name(width):
     assert build_model(opt).net_t.classifier[1].bias.equal(read_weights('bundled_t')['classifier.1.bias'][:width])
 
 
+def test_pretrained_t_of_a_stock_model_points_to_the_path_of_the_loss(entry_point, tmp_path, host_log, capsys):
+    opt = image_options(tmp_path) | {'path': {'pretrain_network_t': 'bundled_t'}}
+    opt['train']['perceptual_opt'] = LEARNING
+    assert entry_point(opt) == 1
+    assert re.search('pretrain_network_t: .*path in that loss', ' '.join([*host_log, capsys.readouterr().err]))
+
+
 class DeepT(LossNetT):
     def __init__(self, *, depth: int):
         super().__init__(num_feat=(4,) * depth, num_feat_classifier=4)
