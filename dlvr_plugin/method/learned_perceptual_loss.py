@@ -1,7 +1,7 @@
 """A wrapper of ``PlainLoss`` that checks its input and trains the loss network during the forward pass."""
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from numbers import Real
 from pathlib import Path
@@ -130,9 +130,7 @@ class LearnedPerceptualLoss(RecipeState):
         named = recipe.name if isinstance(recipe, Recipe) else recipe
         self._arguments = RecipeArguments(named, backbone, max(layers or [0]), start, num_channels)
         self.recipe = choose_recipe(self._arguments)
-        weights = {'fidelity': fidelity_weight, 'excess': excess_weight}
-        weights |= {'alias': alias_weight} if alias_weight else {}  # 0 is true of a recipe without the term
-        self._check_recipe(backbone, start, weights, num_channels)
+        self._check_recipe(backbone, start, fidelity_weight, excess_weight, num_channels)
         if len(value_range) != 2 or not -math.inf < value_range[0] < value_range[1] < math.inf:
             raise InvalidValueError(
                 f'value_range must be two finite numbers (black, white) with black < white, got {value_range!r}.'
@@ -160,7 +158,9 @@ class LearnedPerceptualLoss(RecipeState):
             num_layers=self.net_t.num_layers,
         )
 
-    def _check_recipe(self, backbone: str, start: str, weights: Mapping[str, float], num_channels: int) -> None:
+    def _check_recipe(
+        self, backbone: str, start: str, fidelity_weight: float, excess_weight: float, num_channels: int
+    ) -> None:
         """Reject the arguments that the selected recipe would ignore or does not support."""
         if backbone != 'bundled' and not self._recipe.has_backbone:
             raise InvalidValueError(
@@ -176,8 +176,8 @@ class LearnedPerceptualLoss(RecipeState):
                 f"start='bundled' requires recipe='pointwise', got {self.recipe!r}. Remove one of them."
             )
         terms, named = self._recipe.terms, [each.weight for each in self._recipe.terms.values()]
-        for term, weight in weights.items():
-            if weight != builtin.SETTINGS[f'{term}_weight'] and term not in terms and f'{term}_weight' not in named:
+        for term, weight, default in (('fidelity', fidelity_weight, 1), ('excess', excess_weight, 0)):
+            if weight != default and term not in terms and f'{term}_weight' not in named:
                 raise InvalidValueError(
                     f'{term}_weight={weight} has no effect in the {self.recipe} recipe. Remove it, or choose another '
                     'recipe.'

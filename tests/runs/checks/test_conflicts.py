@@ -6,7 +6,6 @@ from basicsr.archs import build_network
 from basicsr.models.sr_model import SRModel
 from basicsr.utils.registry import LOSS_REGISTRY, MODEL_REGISTRY
 
-from dlvr_plugin import LearnedPerceptualLoss
 from dlvr_plugin.basicsr_integration.patches.loss_warnings import check_options_of
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.options.yaml_reader import dotted
@@ -133,6 +132,7 @@ def test_custom_training_step_turns_an_error_into_a_warning(monkeypatch):
         ({'pixel_opt': SUM}, 'reduction', 'outweighed_loss'),
         ({'perceptual_opt': {**LEARNED, 'relation_weight': 0.5}}, 'relation_weight', IGNORED),
         ({'perceptual_opt': {**LEARNED, 'radius': 2}}, 'radius', IGNORED),
+        ({'perceptual_opt': {**LEARNED, 'recipe': 'pointwise', 'alias_weight': 8}}, 'alias_weight', IGNORED),
     ],
 )
 @pytest.mark.filterwarnings('ignore:LearnedPerceptualLoss ignores')
@@ -183,10 +183,13 @@ def test_fork_with_unpatched_scripts_stops_when_it_builds_its_model(train, check
     ForkModel({'is_train': True, 'train': {'pixel_opt': {'type': 'PSNRLoss'}, 'amp': True}})
 
 
-@pytest.mark.parametrize('options', [{'recipe': 'backbone'}, {'start': 'bundled'}, {'num_channels': 4}])
-def test_alias_weight_requires_a_recipe_with_that_term(options):
-    with pytest.raises(InvalidValueError, match='alias_weight=8'):
-        LearnedPerceptualLoss(alias_weight=8, **options)
+@pytest.mark.filterwarnings('ignore:LearnedPerceptualLoss ignores')
+def test_stored_run_resumes_with_an_alias_weight_that_its_recipe_ignores(entry_point, tmp_path):
+    opt = image_options(tmp_path)
+    opt['train']['perceptual_opt'] = {**LEARNED, 'recipe': 'pointwise', 'alias_weight': 8}
+    assert entry_point(opt | {'allow': [IGNORED]}) == 0
+    opt['train']['total_iter'] = 2
+    assert entry_point(opt, '--auto_resume') == 0
 
 
 @pytest.mark.parametrize(('name', 'key'), [('PSNRWeightedL1', 'type'), ('HistogramLoss', 'reduction')])

@@ -10,7 +10,7 @@ from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.mistakes import is_allowed, with_opt_out
 from dlvr_plugin.options.yaml_reader import Problem, dotted
-from dlvr_plugin.runs.checks.conflicts.ignored import find_ignored_options, find_ignored_relation
+from dlvr_plugin.runs.checks.conflicts.ignored import find_ignored_by_recipe, find_ignored_options
 from dlvr_plugin.runs.checks.conflicts.schedules import find_endless_tsa, find_idle_schedules
 from dlvr_plugin.runs.checks.conflicts.setup import Setup
 from dlvr_plugin.runs.checks.conflicts.weights import find_wrong_balance
@@ -29,7 +29,7 @@ def find_start_conflicts(setup: Setup, *, is_loaded: bool = False) -> Iterator[P
     ``is_loaded`` is True if a checkpoint has supplied all weights of the generator.
     """
     if not setup.path('resume_state'):
-        yield from find_ignored_relation(setup)
+        yield from find_ignored_by_recipe(setup)
         if is_loaded and not setup.loads_strictly:
             yield from (each for each in find_endless_tsa(setup, is_loaded=True) if not each.is_harmless)
 

@@ -37,16 +37,19 @@ def find_ignored_options(setup: Setup) -> Iterator[Problem]:
     yield from _find_options_of_stock_models(setup)
 
 
-def find_ignored_relation(setup: Setup) -> Iterator[Problem]:
-    """Yield an error for each option of a relation loss that the recipe skips. A loaded state may change the recipe."""
+def find_ignored_by_recipe(setup: Setup) -> Iterator[Problem]:
+    """Yield an error for each option of a term that the recipe lacks or skips. A loaded state may change the recipe."""
     for key, loss in setup.losses.items():
-        if loss.kind != 'LearnedPerceptualLoss' or not is_own(loss.cls) or loss.arguments['radius'] == 0:
+        if loss.kind != 'LearnedPerceptualLoss' or not is_own(loss.cls):
             continue
         given = loss.arguments
         deepest = max(map(number, given['layers']), default=0) if isinstance(given['layers'], list) else 0
         arguments = given['recipe'], given['backbone'], int(deepest), given['start'], given['num_channels']
         recipe = RECIPES.get(str(choose_recipe(RecipeArguments(*arguments))))
-        if recipe and 0 < number(given['relation_weight']) <= (least := recipe.negligible_relation):
+        if recipe and 'alias' not in recipe.terms:
+            cause, defaults = f'the {recipe.name} recipe has no such term', {'alias_weight': SETTINGS['alias_weight']}
+            yield from _ignored(key, loss.section, defaults, cause, 'choose another recipe')
+        if recipe and given['radius'] and 0 < number(given['relation_weight']) <= (least := recipe.negligible_relation):
             cause = f'the {recipe.name} recipe skips the relation loss for weights up to {least:g}'
             defaults = {'relation_weight': 1.0, 'radius': 1}
             yield from _ignored(key, loss.section, defaults, cause, f'set relation_weight above {least:g}')
