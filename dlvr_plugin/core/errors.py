@@ -42,6 +42,10 @@ class DataError(UserError, ValueError):
     """Raised when a file, LMDB record or clip is invalid. The message includes its name."""
 
 
+class InterlacedError(DataError):
+    """Raised when interlaced video would be read as whole frames."""
+
+
 class CheckpointError(UserError, ValueError):
     """Raised when a checkpoint or training state is missing, is corrupt, or belongs to a different network."""
 

@@ -8,6 +8,7 @@ Check = Literal[
     'changed_options',
     'frame_order',
     'ignored_options',
+    'interlaced_video',
     'large_offsets',
     'missing_data',
     'new_loss_network',

@@ -28,10 +28,13 @@ from dlvr_plugin.data.clips.clip_store import check_pair
 from dlvr_plugin.data.clips.provenance import check_ground_truth
 from dlvr_plugin.data.degradations import ComputedType, Degradation, degrade_images
 from dlvr_plugin.data.transforms import check_scale, crop_frames, to_float
+from dlvr_plugin.data.video.reading import VideoReading
 from dlvr_plugin.ops.frame_windows import Padding, window_indices
 
 WHOLE_CLIPS = -1
 """The ``num_frame`` value for networks that accept whole clips of any length."""
+AS_PROGRESSIVE = '_as_progressive'
+"""The key that a run adds to the options of a dataset if it may continue with interlaced video."""
 _STOCK_SAMPLE = stock_hash('VideoRecurrentTestDataset.__getitem__')
 
 
@@ -204,7 +207,8 @@ class ClipTestDataset(Dataset):
         radius = self.degradation.radius if self.degradation else 0
         num_kept = 2 * max(self.num_frame, 1) + 2 * radius + 1
         gt, lq = ([] if root is None else [Path(root)] for root in (options.dataroot_gt, options.dataroot_lq))
-        open_clips = partial(ClipReader, allow_cut_videos=options.allow_cut_videos, allow_images=True)
+        reading = VideoReading(field_order='progressive') if opt.get(AS_PROGRESSIVE) else None
+        open_clips = partial(ClipReader, allow_cut_videos=options.allow_cut_videos, allow_images=True, reading=reading)
         named = [str(name) for names in (options.clips, options.exclude_clips) for name in names or ()]
         self._readers = open_related(open_clips, gt, lq, clips=named)
         self._gt = RecentFrames(self._readers[0], num_kept) if gt else None

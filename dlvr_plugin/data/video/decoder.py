@@ -13,7 +13,7 @@ from av.packet import Packet
 from av.video.frame import VideoFrame
 from av.video.stream import VideoStream
 
-from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.errors import DataError, InterlacedError
 from dlvr_plugin.core.filesystem.regular_files import open_regular
 from dlvr_plugin.data.video.field_filters import Timed, run_filter
 from dlvr_plugin.data.video.probe import announced_frames, announced_rate, decoder_of, no_frame, open_video
@@ -291,9 +291,9 @@ def _progressive(
         yield frame, pts
 
 
-def interlaced_error(path: Path, evidence: str) -> DataError:
+def interlaced_error(path: Path, evidence: str) -> InterlacedError:
     """Create the exception to raise for interlaced video that would be read as whole frames."""
-    return DataError(
+    return InterlacedError(
         f'{path} is interlaced: {evidence}. Pass --double-rate (one frame per field), --deinterlace (same frame rate), '
         '--inverse-telecine (film on NTSC DVDs), or --field-order progressive if moving edges show no combing. For a '
         'dataset in an option file, convert the video with dlvr data prepare and one of these flags.'

@@ -20,14 +20,16 @@ from basicsr.data import build_dataset
 from basicsr.utils import scandir
 
 from dlvr_plugin.core.basicsr_api import get_logger
-from dlvr_plugin.core.errors import DataError, InvalidValueError, UserError
+from dlvr_plugin.core.errors import DataError, InterlacedError, InvalidValueError, UserError
 from dlvr_plugin.core.filesystem.regular_files import check_regular
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.program import RUN_RESOURCES
 from dlvr_plugin.data.clip_lists import pads_beyond
+from dlvr_plugin.data.clip_test_dataset import AS_PROGRESSIVE
 from dlvr_plugin.data.clips.clip_folders import list_some
 from dlvr_plugin.data.clips.clip_store import ClipStore, check_pair, read_meta_info, release_lmdbs
 from dlvr_plugin.options.capabilities import capabilities_of
+from dlvr_plugin.options.rejection import reject
 from dlvr_plugin.runs.checks import computed_names, data_leaks, frame_lists
 from dlvr_plugin.runs.checks.dataset_options import LIST_OPTIONS, check_unused_options
 
@@ -53,6 +55,9 @@ def build_checked_dataset(
     opt = opt or {}
     try:
         dataset = _build_paired(build, options)
+    except InterlacedError as error:
+        reject(opt, 'interlaced_video', str(error), is_certain=not data_leaks.is_resumed(opt), error=DataError)
+        dataset = _build_paired(build, {**options, AS_PROGRESSIVE: True})
     except BUILD_ERRORS as error:
         if not isinstance(error, InvalidValueError) and (problem := _find_layout_problem(options)):
             raise problem from error

@@ -11,6 +11,7 @@ from dlvr_plugin.options.defaults import defaults_of, restore_defaults
 from dlvr_plugin.stored.states import upgrade_defaults
 from tests.basicsr_integration.conftest import entry_point, pipeline  # noqa: F401
 from tests.basicsr_integration.stock_runs import image_options, weights_in
+from tests.data.video.field_videos import FILM, NTSC, weave, write
 from tests.helpers import tiny_options
 from tests.runs.training.runs import assert_equal, go_back_to
 
@@ -153,3 +154,15 @@ def test_state_with_nan_is_not_resumed(train, opt, host_log):
     torch.save(state, state_file(1))
     assert train(opt, 2) == 1
     assert 'allow: [non_finite_weights]' in host_log[-1]
+
+
+def test_interlaced_validation_video_stops_only_a_new_run(train, opt, tmp_path, host_log):
+    video = write(tmp_path / 'a.mkv', weave(FILM[:8]), NTSC, '-c:v', 'libx264', '-qp', '0', '-vf', 'setfield=tff')
+    opt['datasets']['val'] = {'name': 'tape', 'type': 'ClipTestDataset', 'dataroot_gt': str(video), 'num_frame': 1}
+    opt['val'] = image_options(tmp_path / 'other')['val']
+    assert train(opt, 1) == 1
+    assert all(each in host_log[-1] for each in ('its container', 'allow: [interlaced_video]'))
+    assert train(opt | {'allow': ['interlaced_video']}, 1) == 0
+    host_log.clear()
+    assert train(opt, 2) == 0
+    assert all(any(each in line for line in host_log) for each in ('is interlaced', '# psnr'))
