@@ -7,15 +7,16 @@ import inspect
 import math
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
+from functools import partial
 from typing import Any
 
 import torch
 from torch import Tensor, nn
 from torch.overrides import TorchFunctionMode
 
-from dlvr_plugin.core.errors import UserError
+from dlvr_plugin.core.errors import InvalidValueError, UserError
 from dlvr_plugin.core.known_code import is_known_code
-from dlvr_plugin.core.mistakes import is_allowed
+from dlvr_plugin.core.mistakes import is_allowed, with_opt_out
 from dlvr_plugin.core.versions import is_compiling
 from dlvr_plugin.losses.combined_loss import CombinedLoss
 from dlvr_plugin.losses.targets import accepts_windows, are_frames, arguments_for, is_total_variation, is_window_of
@@ -39,11 +40,16 @@ def fit_loss_inputs(model: Any) -> None:
     """Make a known step call its known losses as ``CombinedLoss`` does, such as with the center of a window."""
     for _, loss in frame_losses_of(model):
         if is_fitted(model, loss):
-            loss.register_forward_pre_hook(_fit)
+            loss.register_forward_pre_hook(partial(_fit, is_allowed(model.opt, 'broadcast')))
 
 
-def _fit(loss: nn.Module, inputs: tuple[Any, ...]) -> tuple[Any, ...]:
-    return arguments_for(type(loss).__name__, loss, inputs, {})[0]
+def _fit(may_broadcast: bool, loss: nn.Module, inputs: tuple[Any, ...]) -> tuple[Any, ...]:
+    try:
+        return arguments_for(type(loss).__name__, loss, inputs, {})[0]
+    except InvalidValueError as error:  # the window has no center
+        if may_broadcast:
+            return inputs
+        raise BroadcastError(with_opt_out(str(error), 'broadcast')) from None
 
 
 def is_fitted(model: Any, loss: nn.Module) -> bool:

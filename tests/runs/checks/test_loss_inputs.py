@@ -100,6 +100,14 @@ def test_mask_of_a_clip_or_window_is_applied_per_frame():
     assert loss(0 * gt, gt, weight=mask) == loss(0 * gt[:, 0], gt, weight=mask) == 1
 
 
+@pytest.mark.filterwarnings('ignore:Using a target size')
+def test_window_without_a_center_stops_the_run_unless_allowed():
+    inputs = torch.zeros(1, 3, 4, 4), torch.ones(1, 2, 3, 4, 4)
+    with pytest.raises(BroadcastError, match=r'no center.*allow: \[broadcast\]'):
+        model_with(build_loss({'type': 'L1Loss'})).cri_pix(*inputs)
+    assert model_with(build_loss({'type': 'L1Loss'}), allow=['broadcast']).cri_pix(*inputs) == 1
+
+
 class Subtracts(HuberLoss):
     def forward(self, pred, target):
         return super().forward(pred, target) + (2 * pred - 2 * target).abs().mean()
