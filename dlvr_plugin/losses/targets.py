@@ -11,7 +11,7 @@ from dlvr_plugin.core.errors import InvalidValueError
 # The position and the usual names of a loss's first two arguments.
 _FRAME_KEYS = ((0, 'pred', 'output', 'input', 'x'), (1, 'target', 'gt', 'y'))
 # BasicSR's losses are recognized by name, because each fork has its own copies.
-_PIXEL_LOSSES = ('L1Loss', 'MSELoss', 'CharbonnierLoss')
+PIXEL_LOSSES = ('L1Loss', 'MSELoss', 'CharbonnierLoss')
 _MASK_KEYS = (2, 'weight', 'mask')
 
 
@@ -63,7 +63,7 @@ def _as_frames(clip: Tensor, output: Tensor) -> Tensor:
 
 def _accepts_clips(loss: nn.Module, *, has_mask: bool) -> bool:
     is_vgg = any(each.__name__ == 'PerceptualLoss' for each in type(loss).__mro__)
-    is_masked = has_mask and type(loss).__name__ in _PIXEL_LOSSES  # their mean takes axis 1 of a mask for the channels
+    is_masked = has_mask and type(loss).__name__ in PIXEL_LOSSES  # their mean takes axis 1 of a mask for the channels
     return bool(getattr(loss, 'accepts_clips', not (is_vgg or is_masked or is_total_variation(loss))))
 
 

@@ -33,6 +33,11 @@ def upgrade_state(state: Mapping[str, Any]) -> dict[str, Any]:
     return {**unknown, 'rollbacks': 0, 'validated': state['iter'], 'is_spare': False, 'scalers': {}, **state}
 
 
+def had_unfitted_losses(state: Mapping[str, Any]) -> bool:
+    """Return True for the states up to 0.11, whose losses got windows, clips and masks as the model passed them."""
+    return 'defaults' not in state
+
+
 def upgrade_defaults(state: Mapping[str, Any], *, is_script: bool = False) -> dict[str, Any]:
     """Return the ``defaults`` entry of a training state, which is inferred for the states up to 0.11.
 

@@ -14,14 +14,23 @@ import torch
 from torch import Tensor, nn
 from torch.overrides import TorchFunctionMode
 
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InvalidValueError, UserError
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.mistakes import is_allowed, with_opt_out
 from dlvr_plugin.core.versions import is_compiling
 from dlvr_plugin.losses.combined_loss import CombinedLoss
-from dlvr_plugin.losses.targets import accepts_windows, are_frames, arguments_for, is_total_variation, is_window_of
+from dlvr_plugin.losses.targets import (
+    PIXEL_LOSSES,
+    accepts_windows,
+    are_frames,
+    arguments_for,
+    is_total_variation,
+    is_window_of,
+)
 from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.options.rejection import reject
+from dlvr_plugin.options.yaml_reader import value_at
 from dlvr_plugin.weights.held_losses import LOSS_OPTIONS
 
 # FRVSRModel and RealESRGANModel have the further ones.
@@ -50,6 +59,23 @@ def _fit(may_broadcast: bool, loss: nn.Module, inputs: tuple[Any, ...]) -> tuple
         if may_broadcast:
             return inputs
         raise BroadcastError(with_opt_out(str(error), 'broadcast')) from None
+
+
+def log_fitted_inputs(model: Any) -> None:
+    """Log how the losses can change in a run that has so far passed them the model's arguments unchanged."""
+    has_windows = value_at(model.opt, ('datasets', 'train', 'num_frame')) not in (None, 1)
+    for slot, outer in frame_losses_of(model):
+        for name, loss in _with_nested(slot, outer):
+            is_in_slot = loss is outer and is_fitted(model, loss)
+            if is_total_variation(loss) and (is_in_slot or loss is not outer):
+                change = 'gets frames, and no longer the ground truth as its weight'
+            elif is_in_slot and has_windows:
+                change = 'gets only the center frame if the ground truth of a restored frame is a window'
+            elif loss is not outer and type(loss).__name__ in PIXEL_LOSSES and not _has_known_step(model):
+                change = 'is averaged per frame if the model passes clips with a mask'
+            else:
+                continue
+            get_logger().info(f'Unlike before resuming, train.{name} ({type(loss).__name__}) {change}.')
 
 
 def is_fitted(model: Any, loss: nn.Module) -> bool:

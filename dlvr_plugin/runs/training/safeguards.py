@@ -19,6 +19,7 @@ from dlvr_plugin.core.workers import StopRequest
 from dlvr_plugin.options.given_options import changed_keys
 from dlvr_plugin.options.run_options import RunOptions
 from dlvr_plugin.options.yaml_reader import dotted
+from dlvr_plugin.runs.checks.loss_inputs import log_fitted_inputs
 from dlvr_plugin.runs.checks.verdicts import Mistake, reject_together
 from dlvr_plugin.runs.training.loaders import DataOrder, describe_loader_error, seed_batch
 from dlvr_plugin.runs.training.loss_log import log_learning_rates, loss_values
@@ -28,7 +29,7 @@ from dlvr_plugin.runs.training.processes import any_process, check_unused_parame
 from dlvr_plugin.runs.training.protocols import GivenOptions, HasPhases, networks_of
 from dlvr_plugin.runs.training.resume import Position, compare_divisions
 from dlvr_plugin.runs.training.updates import BalanceMonitor, GuardedUpdates
-from dlvr_plugin.stored.states import upgrade_state
+from dlvr_plugin.stored.states import had_unfitted_losses, upgrade_state
 from dlvr_plugin.weights.held_losses import log_kept
 from dlvr_plugin.weights.training_state import add_validation, remove_old_states, remove_state
 
@@ -133,6 +134,8 @@ class Safeguards:
         self.logger.info(f'Resuming training from iteration {state["iter"]}.')
         for key, value in self.given.kept.items():
             log_kept(dotted(key[:-1]) or 'The run', str(key[-1]), value)
+        if had_unfitted_losses(state):
+            log_fitted_inputs(self.model)
         changes = self.given.changes_since(state)
         if changes is None:
             self.logger.info(

@@ -15,7 +15,7 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.losses import CombinedLoss, HuberLoss
 from dlvr_plugin.options.capabilities import decide_capabilities
-from dlvr_plugin.runs.checks.loss_inputs import BroadcastError, fit_loss_inputs, report_broadcasts
+from dlvr_plugin.runs.checks.loss_inputs import BroadcastError, fit_loss_inputs, log_fitted_inputs, report_broadcasts
 
 OPTIONS = {
     'CombinedLoss': {'losses': [{'type': 'L1Loss'}, {'type': 'WeightedTVLoss'}]},
@@ -106,6 +106,23 @@ def test_window_without_a_center_stops_the_run_unless_allowed():
     with pytest.raises(BroadcastError, match=r'no center.*allow: \[broadcast\]'):
         model_with(build_loss({'type': 'L1Loss'})).cri_pix(*inputs)
     assert model_with(build_loss({'type': 'L1Loss'}), allow=['broadcast']).cri_pix(*inputs) == 1
+
+
+@pytest.mark.parametrize(
+    ('loss', 'model_class', 'num_frame', 'change'),
+    [
+        ({'type': 'L1Loss'}, SRModel, 3, 'center frame'),
+        ({'type': 'L1Loss'}, SRModel, None, None),
+        ({'type': 'L1Loss'}, CustomStep, 3, None),
+        ({'type': 'HuberLoss'}, SRModel, 3, None),
+        ({'type': 'WeightedTVLoss'}, SRModel, None, 'as its weight'),
+        ({'type': 'CombinedLoss', 'losses': [{'type': 'L1Loss'}]}, SRModel, 3, None),
+        ({'type': 'CombinedLoss', 'losses': [{'type': 'L1Loss'}]}, CustomStep, 3, 'mask'),
+    ],
+)
+def test_only_losses_whose_inputs_can_change_are_logged(host_log, loss, model_class, num_frame, change):
+    log_fitted_inputs(model_with(build_loss(loss), model_class, datasets={'train': {'num_frame': num_frame}}))
+    assert [change in line for line in host_log if line.startswith('Unlike')] == [True] * bool(change)
 
 
 class Subtracts(HuberLoss):

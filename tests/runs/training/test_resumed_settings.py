@@ -166,3 +166,12 @@ def test_interlaced_validation_video_stops_only_a_new_run(train, opt, tmp_path, 
     host_log.clear()
     assert train(opt, 2) == 0
     assert all(any(each in line for line in host_log) for each in ('is interlaced', '# psnr'))
+
+
+def test_earlier_run_logs_that_its_loss_gets_other_inputs(train, opt, host_log):
+    opt['train']['pixel_opt'] = combined(L1, {'type': 'WeightedTVLoss'})
+    assert train(opt, 1) == 0
+    torch.save({key: each for key, each in torch.load(state_file(1)).items() if key != 'defaults'}, state_file(1))
+    assert train(opt, 2) == train(opt, 3) == 0
+    (line,) = (each for each in host_log if each.startswith('Unlike before resuming'))
+    assert 'train.pixel_opt.losses[1] (WeightedTVLoss)' in line
