@@ -94,8 +94,7 @@ class _Steps:
             return result
         if not hasattr(model, 'run_state'):
             # A modified loop may save only in rank 0, and a launcher kills that rank when another one exits.
-            if not model.opt.get('rank'):
-                self._use.finish(is_collective=False)
+            self._use.finish(is_collective=False)
         elif model.opt.get('val') is not None and (num_sets := len(model.opt['datasets']) - 1):
             model.validation = wrap(model.validation, functools.partial(self._validate, [None] * num_sets))
         else:

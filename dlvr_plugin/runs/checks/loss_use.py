@@ -7,6 +7,7 @@ Forks that have another name or no registries also use this module, so it does n
 """
 
 import inspect
+import itertools
 import json
 import re
 import textwrap
@@ -26,6 +27,7 @@ from torch.jit import ScriptModule
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.mistakes import is_allowed, with_opt_out
+from dlvr_plugin.core.versions import private
 from dlvr_plugin.losses.combined_loss import CombinedLoss
 from dlvr_plugin.losses.loss_lookup import find_loss
 from dlvr_plugin.losses.targets import find_frame_keys
@@ -39,6 +41,7 @@ PATIENCE = 3
 _T: KeyPath = ('network_t',)  # stands for the losses of a model with a loss network, which its host model must call
 _CALL_T = "Add the result of self.cri_perceptual(output, gt) to the host model's loss, or choose another host_model."
 _MAY_BE_LATE = 'Ignore this if the model delays it on purpose. A run that never calls it ends with an error.'
+_VERDICTS = itertools.count()  # one process group may serve several runs
 _HAS_KWARGS = 'with_kwargs' in inspect.signature(nn.Module.register_forward_hook).parameters
 
 
@@ -294,11 +297,12 @@ class LossUse:
         """Report the losses that the run has not called, once its last weights are saved.
 
         With ``is_collective``, all processes must call this method, and each waits until the others have saved.
+        Otherwise, rank 0 must call it, and the other ranks may.
 
         Raises:
             OptionsError: If a loss is certain to have had no effect. A resumed run may have called it earlier.
         """
-        if self.has_doubts_at_end and (found := self._agree() if is_collective else self._still_open()):
+        if self.has_doubts_at_end and (found := self._agree() if is_collective else self._follow_rank_0()):
             self._open = {}
             self._report(found, 'in this run' if self._first_iter == 1 else 'since resuming', is_final=True)
 
@@ -418,6 +422,23 @@ class LossUse:
         """Return the losses that were unused when the processes last met, and that this one has not called since."""
         found = self._find_unused() if self._open != {} else {}
         return {key: each for key, each in found.items() if self._open is None or key in self._open}
+
+    def _follow_rank_0(self) -> dict[KeyPath, _Unused]:
+        """Return the unused losses of rank 0. Unlike a collective call, this never makes rank 0 wait for the others."""
+        found = self._still_open()
+        if not (self._opt.get('dist') and dist.is_initialized()):
+            return found
+        get_store = private(dist.distributed_c10d, '_get_default_store', 'only rank 0 reports an unused loss')
+        name, is_first = f'dlvr_unused_losses_{next(_VERDICTS)}', dist.get_rank() == 0
+        if get_store is None:
+            return found if is_first else {}
+        with suppress(RuntimeError):  # rank 0 serves the store, and may have exited already
+            if is_first:
+                get_store().set(name, json.dumps([*map(dotted, found)]))
+            else:
+                keys = json.loads(get_store().get(name))
+                return {key: each for key, each in (self._open or {}).items() if dotted(key) in keys}
+        return found
 
     def _agree(self) -> dict[KeyPath, _Unused]:
         """Return the losses that no process has called. Once there are none, the processes need not meet again."""

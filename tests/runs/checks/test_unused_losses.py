@@ -4,6 +4,7 @@ import inspect
 import re
 import socket
 import textwrap
+from concurrent.futures import ThreadPoolExecutor
 from copy import deepcopy
 
 import pytest
@@ -471,6 +472,55 @@ def test_two_ranks_decide_together(options, tmp_path, python, module, model, cod
     assert ('(HuberLoss) is not used' in output) == bool(code)
     assert output.count('pointwise recipe') == output.count('train.pixel_opt.losses[1] uses') == 1
     assert (tmp_path / 'experiments/tiny/models/net_g_latest.pth').exists() == (model is not NeverCalls)
+
+
+SAVING_LOOP = """
+import dlvr_plugin, time, torch
+from basicsr.models import build_model
+from basicsr.models.sr_model import SRModel
+from basicsr.utils.options import parse_options
+
+def step(self, current_iter):
+    if current_iter > 99:
+        self.cri_perceptual(self.output, self.gt)
+
+def save(self, epoch, current_iter):
+    if self.opt['rank'] == 0:
+        time.sleep(1)
+        open('saved', 'w').close()
+
+def main():
+    opt, _ = parse_options('.')
+    model = build_model(opt)
+    for current_iter in range(1, 5):
+        model.optimize_parameters(current_iter)
+    try:
+        if opt['rank'] in {saving}:
+            model.save(-1, -1)
+    except Exception:
+        print('stopped after saving:', __import__('os').path.exists('saved'))
+        raise
+
+SRModel.optimize_parameters, SRModel.save = step, save
+main()
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize('saving', [(0, 1), (0,)])
+def test_each_rank_that_saves_in_a_modified_loop_stops_after_rank_0_has_saved(options, tmp_path, python, saving):
+    (tmp_path / 'loop.py').write_text(SAVING_LOOP.format(saving=saving))
+    opt = options(SRModel, perceptual_opt=HUBER) | {'dist_params': {'backend': 'gloo'}}
+    words = ('loop.py', '-opt', write_options(opt, tmp_path / 'a.yml'), '--launcher', 'pytorch')
+    with socket.create_server(('127.0.0.1', 0)) as server:
+        group = {'MASTER_ADDR': '127.0.0.1', 'MASTER_PORT': str(server.getsockname()[1]), 'WORLD_SIZE': '2'}
+
+    def run(rank):  # without a launcher, which would kill the second process
+        return python(*words, warm=False, code=int(rank in saving), RANK=str(rank), LOCAL_RANK=str(rank), **group)
+
+    with ThreadPoolExecutor() as pool:
+        stopped = ['stopped after saving: True' in output for output in pool.map(run, (0, 1))]
+    assert stopped == [True, 1 in saving]
 
 
 def test_option_of_another_model_is_only_a_warning_for_a_custom_model(options, pipeline, host_log):
