@@ -132,8 +132,10 @@ def test_file_without_the_plugin_gets_no_new_error(pipeline, stock, edit_text, h
     assert any('duplicate key scale' in line for line in host_log)
 
 
-def test_overrides_in_the_spelling_of_basicsr_pass_the_check(pipeline, opt):
+def test_overrides_in_the_spelling_of_basicsr_pass_the_check(pipeline, opt, tmp_path, host_log):
     pipeline(opt, '--force_yml', 'train:perceptual_opt=None', 'train:scheduler:milestones=[4]*2', 'val:suffix=yes')
+    assert not any(line.startswith(('Continuing', 'The options are not checked')) for line in host_log)
+    assert torch.load(tmp_path / 'experiments/tiny/training_states/1.state')['schedulers'][0]['milestones'] == {4: 2}
 
 
 @pytest.mark.parametrize('tag', ['', 'own_tag: !!python/tuple [1]\n'])
@@ -254,6 +256,8 @@ def test_oversized_file_is_rejected_before_it_is_parsed(entry_point, stock, edit
 def test_limits_admit_a_long_list_and_the_deepest_nesting():
     check_limits(yaml.safe_dump({'clips': [f'{index:08}' for index in range(19_000)]}), 'x.yml')
     check_limits('[' * 50 + ']' * 50, 'x.yml')
+    with pytest.raises(OptionsError, match='50 levels'):
+        check_limits('[' * 51 + ']' * 51, 'x.yml')
 
 
 @pytest.mark.parametrize(
