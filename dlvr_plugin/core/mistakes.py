@@ -3,6 +3,9 @@
 from collections.abc import Mapping
 from typing import Any, Literal
 
+from dlvr_plugin.core.basicsr_api import get_logger
+from dlvr_plugin.core.errors import UserError
+
 Check = Literal[
     'broadcast',
     'changed_options',
@@ -39,3 +42,13 @@ def with_opt_out(message: str, check: Check) -> str:
     'The test has no weights. If this is intended, add the top-level option allow: [random_weights].'
     """
     return f'{message} If this is intended, add the top-level option allow: [{check}].'
+
+
+def report(opt: Mapping[str, Any], check: Check, message: str, error: type[UserError], *, stops: bool) -> None:
+    """Log a mistake that ``allow`` lists. Raise ``error`` for any other one if it ``stops`` the run, or else warn."""
+    if is_allowed(opt, check):
+        get_logger().info(f'Continuing, because allow lists {check}: {message}')
+    elif stops:
+        raise error(with_opt_out(message, check))
+    else:
+        get_logger().warning(message)

@@ -3,9 +3,8 @@
 from collections.abc import Mapping
 from typing import Any
 
-from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InvalidValueError, UserError
-from dlvr_plugin.core.mistakes import Check, is_allowed, with_opt_out
+from dlvr_plugin.core.mistakes import Check, report
 from dlvr_plugin.options.capabilities import capabilities_of
 
 
@@ -21,9 +20,4 @@ def reject(
 
     The mistake is only a warning if custom code makes it uncertain, or if the run uses nothing of the plugin.
     """
-    if is_allowed(opt, check):
-        get_logger().info(f'Continuing, because allow lists {check}: {message}')
-    elif is_certain and capabilities_of(opt).uses_plugin:
-        raise error(with_opt_out(message, check))
-    else:
-        get_logger().warning(message)
+    report(opt, check, message, error, stops=is_certain and capabilities_of(opt).uses_plugin)

@@ -19,7 +19,7 @@ from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.core.known_code import is_known_code
-from dlvr_plugin.core.mistakes import is_allowed, with_opt_out
+from dlvr_plugin.core.mistakes import report
 from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.core.typed_values import as_yaml
 from dlvr_plugin.stored.options import WHERE_TO_FIND_T
@@ -145,12 +145,7 @@ def _reject_unused_t(model: Any, saved: str, cause: str | None, *, is_certain: b
         f'{cause or "That loss was removed, or no longer trains its T."} To keep this T, restore the earlier loss with '
         'its recipe, backbone, start, num_channels, layers and network_t.'
     )
-    if is_allowed(_options_of(model), 'new_loss_network'):
-        get_logger().info(f'Continuing, because allow lists new_loss_network: {message}')
-    elif is_certain:
-        raise CheckpointError(with_opt_out(message, 'new_loss_network'))
-    else:
-        get_logger().warning(message)
+    report(_options_of(model), 'new_loss_network', message, CheckpointError, stops=is_certain)
 
 
 def log_recipes(model: Any, chosen: Mapping[str, tuple[str, Any] | None] | None = None) -> None:

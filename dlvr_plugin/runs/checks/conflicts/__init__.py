@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.mistakes import is_allowed, with_opt_out
+from dlvr_plugin.core.mistakes import report
 from dlvr_plugin.options.yaml_reader import Problem, dotted
 from dlvr_plugin.runs.checks.conflicts.ignored import find_ignored_by_recipe, find_ignored_options
 from dlvr_plugin.runs.checks.conflicts.schedules import find_endless_tsa, find_idle_schedules
@@ -40,7 +40,7 @@ def enforce(setup: Setup, problems: Iterable[Problem], *, uses_plugin: bool) -> 
         text = f'{dotted(each.key)} {each.message}'
         if each.is_harmless or not uses_plugin:
             get_logger().warning(text)
-        elif each.check and is_allowed(setup.opt, each.check):
-            get_logger().info(f'Continuing, because allow lists {each.check}: {text}')
+        elif each.check:
+            report(setup.opt, each.check, text, InvalidValueError, stops=True)
         else:
-            raise InvalidValueError(with_opt_out(text, each.check) if each.check else text)
+            raise InvalidValueError(text)
