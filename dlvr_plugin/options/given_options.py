@@ -28,24 +28,26 @@ _SAME_MOMENTS = ('Adam', 'AdamW')
 class GivenOptions:
     """The options that the user set in the option file and on the command line, excluding derived values.
 
+    ``is_script`` is true under BasicSR's scripts, where ``checked`` is empty if the options cannot be checked.
+
     Attributes:
         values: The validated options as plain strings, numbers, booleans, lists and dictionaries.
         defaults: The defaults in effect, which ``keep_defaults`` sets. See ``options.defaults`` for their names.
         kept: The values among them that differ from the current defaults, by key.
     """
 
-    def __init__(self, document: Document, checked: Mapping[str, Any]) -> None:
-        self._document = document
+    def __init__(self, document: Document, checked: Mapping[str, Any], *, is_script: bool = False) -> None:
+        self._document, self._is_script = document, is_script
         self.values: dict[str, Any] = plain(checked)
         self.defaults: dict[str, Any] = {}
         self.kept: dict[KeyPath, Any] = {}
 
-    def keep_defaults(self, opt: dict[str, Any], state: Mapping[str, Any] | None, *, is_script: bool = False) -> None:
+    def keep_defaults(self, opt: dict[str, Any], state: Mapping[str, Any] | None) -> None:
         """Record the defaults of a run. If it resumes, write those that have changed since its start into ``opt``.
 
-        Nothing must have been built from ``opt`` yet. ``is_script`` is true under BasicSR's script.
+        Nothing must have been built from ``opt`` yet.
         """
-        saved = upgrade_defaults(state, is_script=is_script) if state else {}
+        saved = upgrade_defaults(state, is_script=self._is_script) if state else {}
         self.defaults = defaults_of(opt, saved)
         self.kept = restore_defaults(opt, saved)
 
@@ -84,9 +86,9 @@ class GivenOptions:
     def changes_since(self, state: Mapping[str, Any]) -> list[str] | None:
         """Return a log message for each option that has changed since a training state was saved.
 
-        Returns None if the training state has no saved options.
+        Returns None if the training state has no saved options. BasicSR's script then assumes that none has changed.
         """
-        if _options_in(state) is None:
+        if _options_in(state) is None and not self._is_script:
             return None
         first = f'from iteration {state["iter"] + 1}'
         return [

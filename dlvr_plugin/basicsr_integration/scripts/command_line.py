@@ -11,7 +11,6 @@ import traceback
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
 
 import yaml
@@ -19,7 +18,6 @@ import yaml
 from dlvr_plugin.basicsr_integration.scripts.plugin_options import uses_plugin
 from dlvr_plugin.core.filesystem.regular_files import read_regular
 from dlvr_plugin.core.system import gpus_of_run
-from dlvr_plugin.options.given_options import GivenOptions
 from dlvr_plugin.options.yaml_reader import (
     MOST_BYTES,
     Document,
@@ -35,19 +33,6 @@ from dlvr_plugin.options.yaml_reader import (
 )
 from dlvr_plugin.runs.checks.option_values import check_options, find_problems, is_training, refuse
 from dlvr_plugin.stored.options import upgrade_option_file
-
-
-class TolerantOptions(GivenOptions):
-    """The user's options under BasicSR's scripts. ``values`` is empty if they cannot be checked."""
-
-    def changes_since(self, state: Mapping[str, Any]) -> list[str]:
-        """List the changed options. If they are unknown, only a changed learning rate is detected."""
-        return (super().changes_since(state) or []) if self.values else []
-
-    def check_resumable(self, state: Mapping[str, Any], file: Path) -> None:
-        """Raise OptionsError if an option is known to have changed that must stay fixed."""
-        if self.values:
-            super().check_resumable(state, file)
 
 
 @dataclass(frozen=True)

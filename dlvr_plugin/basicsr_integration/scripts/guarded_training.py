@@ -23,12 +23,12 @@ import torch.distributed as dist
 from torch.utils.data import Sampler
 
 from dlvr_plugin.basicsr_integration.patch import note_skipped
-from dlvr_plugin.basicsr_integration.scripts.command_line import TolerantOptions
 from dlvr_plugin.basicsr_integration.scripts.plugin_options import read_run_options
 from dlvr_plugin.core.errors import DivergenceError, StopRequested
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.wrappers import wrap
 from dlvr_plugin.options.capabilities import capabilities_of
+from dlvr_plugin.options.given_options import GivenOptions
 from dlvr_plugin.options.run_options import RunOptions
 from dlvr_plugin.runs.evaluation.validation import validate
 from dlvr_plugin.runs.training.loaders import (
@@ -86,7 +86,7 @@ class GuardedTraining:
     them. ``resources`` is closed when the script's run ends.
     """
 
-    def __init__(self, opt: dict[str, Any], options: RunOptions, given: TolerantOptions, resources: ExitStack) -> None:
+    def __init__(self, opt: dict[str, Any], options: RunOptions, given: GivenOptions, resources: ExitStack) -> None:
         self._opt, self._options, self._given, self._resources = opt, options, given, resources
         self._tb_logger = self._batch = None
         self._validated_now = -1  # the last iteration that was validated since the script started
@@ -104,7 +104,7 @@ class GuardedTraining:
         if self._state:
             self._given.check_resumable(self._state, Path(self._opt['path']['resume_state']))
         with suppress(ImportError, AttributeError):  # the option check has reported that there is no schema
-            self._given.keep_defaults(self._opt, self._state, is_script=True)
+            self._given.keep_defaults(self._opt, self._state)
         kept = {f'train.{key[1]}': self._opt['train'][key[1]] for key in self._given.kept if key[0] == 'train'}
         self._options = read_run_options(self._opt, {**capabilities_of(self._opt).loop_options, **kept})
         return self._state

@@ -12,7 +12,7 @@ from typing import Any, get_args
 import yaml
 from basicsr.models.base_model import BaseModel
 
-from dlvr_plugin.basicsr_integration.scripts.command_line import CommandLine, TolerantOptions
+from dlvr_plugin.basicsr_integration.scripts.command_line import CommandLine
 from dlvr_plugin.core.basicsr_api import hash_source
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.known_code import is_known_code
@@ -22,6 +22,7 @@ from dlvr_plugin.core.registries import REGISTRIES, is_of_plugin
 from dlvr_plugin.core.requirements import explain_missing_package
 from dlvr_plugin.core.stock_functions import stock_hash
 from dlvr_plugin.core.typed_values import plain
+from dlvr_plugin.options.given_options import GivenOptions
 from dlvr_plugin.options.locations import find_existing_lmdbs, resolve_output_paths
 from dlvr_plugin.options.yaml_reader import (
     Document,
@@ -77,7 +78,7 @@ def check_allow(opt: Mapping[str, Any]) -> None:
 
 def check_script_options(
     opt: dict[str, Any], args: Any, root: Path, pipeline: object
-) -> tuple[TolerantOptions, list[str]]:
+) -> tuple[GivenOptions, list[str]]:
     """Check the options of a script with BasicSR's loop, and return them as the user wrote them, and the warnings.
 
     Args:
@@ -89,7 +90,7 @@ def check_script_options(
     Raises:
         OptionsError: The options have a problem that only known code could have accepted.
     """
-    is_train, unchecked = opt['is_train'], TolerantOptions(Document('', {}), {})
+    is_train, unchecked = opt['is_train'], GivenOptions(Document('', {}), {}, is_script=True)
     if not is_train and is_allowed(opt, 'training_file'):
         opt['datasets'].pop('train', None)
     try:
@@ -119,7 +120,7 @@ def check_script_options(
             refuse(document, found)
         except OptionsError as error:
             warnings.append(f'{reason} {error}')
-    return TolerantOptions(document, checked), warnings
+    return GivenOptions(document, checked, is_script=True), warnings
 
 
 def _read(file: str, forced: Sequence[str], opt: Mapping[str, Any]) -> Document:

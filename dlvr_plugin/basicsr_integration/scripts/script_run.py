@@ -27,7 +27,6 @@ from dlvr_plugin.basicsr_integration.patch import log_skipped
 from dlvr_plugin.basicsr_integration.patches import loss_states, speedups, unused_losses
 from dlvr_plugin.basicsr_integration.scripts.command_line import (
     CommandLine,
-    TolerantOptions,
     adapt_argument,
     read_forced_sections,
     reading_utf8,
@@ -62,6 +61,7 @@ from dlvr_plugin.core.wrappers import Function, wrap
 from dlvr_plugin.data.clip_test_dataset import disable_clip_caches
 from dlvr_plugin.options.arguments import check_launcher
 from dlvr_plugin.options.capabilities import Capabilities, capabilities_of, decide_capabilities
+from dlvr_plugin.options.given_options import GivenOptions
 from dlvr_plugin.options.locations import find_existing_lmdbs, resolve_output_paths
 from dlvr_plugin.runs.checks.loss_inputs import fit_loss_inputs
 from dlvr_plugin.runs.checks.loss_use import find_loss_sections
@@ -292,7 +292,7 @@ class _ScriptRun(_PlainRun):
 
     _training: GuardedTraining | None = None
 
-    def guard(self, given: TolerantOptions) -> None:
+    def guard(self, given: GivenOptions) -> None:
         """Add the safeguards, which rely on the order of the calls in BasicSR's unmodified scripts."""
         loop_options = self._capabilities.loop_options
         self._warnings += lock_run_folder(self._opt, RUN_RESOURCES)

@@ -17,6 +17,7 @@ from dlvr_plugin.core.system import describe_devices
 from dlvr_plugin.core.workers import StopRequest
 from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.options.error_context import naming_sections
+from dlvr_plugin.options.given_options import GivenOptions
 from dlvr_plugin.options.run_options import RunOptions
 from dlvr_plugin.runs.checks.loss_inputs import fit_loss_inputs
 from dlvr_plugin.runs.checks.loss_use import find_loss_sections
@@ -28,7 +29,7 @@ from dlvr_plugin.runs.training.freezing import finish_freezing
 from dlvr_plugin.runs.training.loaders import build_train_loader, build_val_loaders, prefetch
 from dlvr_plugin.runs.training.precision import chosen_algorithms
 from dlvr_plugin.runs.training.progress import Progress, check_wandb, init_wandb_logger
-from dlvr_plugin.runs.training.protocols import GivenOptions, networks_of
+from dlvr_plugin.runs.training.protocols import networks_of
 from dlvr_plugin.runs.training.resume import Position, check_random_state, keep_option_file
 from dlvr_plugin.runs.training.safeguards import DIVERGENCE_ADVICE, Safeguards
 from dlvr_plugin.weights.training_state import load_resume_state

@@ -1,15 +1,11 @@
 """Optional interfaces that the training loop uses in addition to BasicSR's ``BaseModel``."""
 
-from collections.abc import Callable, Mapping
-from pathlib import Path
+from collections.abc import Callable
 from typing import Any, Protocol, runtime_checkable
 
 import torch
 from torch import Tensor, nn
 from torch.optim import Optimizer
-
-from dlvr_plugin.options.error_context import Refuses
-from dlvr_plugin.options.yaml_reader import KeyPath
 
 LETTERS = ('g', 't', 'd')
 """The suffixes of network and optimizer attributes: generator, loss network and discriminator."""
@@ -50,27 +46,6 @@ class HasAverage(Protocol):
 
     ema_decay: float
     """The EMA decay rate. With 0, the EMA weights are not updated."""
-
-
-class GivenOptions(Refuses, Protocol):
-    """The user's original options, with methods for comparing them against the options saved in a training state.
-
-    Training states store ``values`` under the key ``options``, and ``defaults`` under its name.
-    """
-
-    defaults: dict[str, Any]
-    """The defaults of the options that the user has not set."""
-    kept: dict[KeyPath, Any]
-    """The values among them that differ from the current defaults, by key."""
-
-    def keep_defaults(self, opt: dict[str, Any], state: Mapping[str, Any] | None) -> None:
-        """Record the defaults, and write those that have changed since the run of ``state`` started into ``opt``."""
-
-    def changes_since(self, state: Mapping[str, Any]) -> list[str] | None:
-        """List the options that changed since ``state`` was saved, or return None if it contains no options."""
-
-    def check_resumable(self, state: Mapping[str, Any], file: Path) -> None:
-        """Raise a ``UserError`` if these options are incompatible with the training state loaded from ``file``."""
 
 
 class WatchesOffsets(Protocol):

@@ -13,7 +13,7 @@ import time
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from basicsr.models.base_model import BaseModel
 from basicsr.models.lr_scheduler import CosineAnnealingRestartLR, MultiStepRestartLR
@@ -22,9 +22,12 @@ from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.filesystem.files import free_name, write_atomic
 from dlvr_plugin.core.platforms import rename
 from dlvr_plugin.runs.training.processes import check_same_start, gather
-from dlvr_plugin.runs.training.protocols import CountsIterations, GivenOptions
+from dlvr_plugin.runs.training.protocols import CountsIterations
 from dlvr_plugin.stored.states import upgrade_state
 from dlvr_plugin.weights.training_state import advise_new_run
+
+if TYPE_CHECKING:  # the patches import this module without the option schema
+    from dlvr_plugin.options.given_options import GivenOptions
 
 _DIVISION = ('world_size', 'accum_iter', 'batch_size')
 # The header that BasicSR adds to copies of option files. There is one per start of the run.
@@ -43,7 +46,7 @@ class Position:
     spare: int = 0  # an iteration that was saved only for its validation, until the next save; 0 for none
 
     @classmethod
-    def at_start(cls, state: dict[str, Any] | None, opt: dict[str, Any], given: GivenOptions) -> 'Position':
+    def at_start(cls, state: dict[str, Any] | None, opt: dict[str, Any], given: 'GivenOptions') -> 'Position':
         """Return the counters of a new or resumed run. Raise CheckpointError if they differ between the processes."""
         check_same_start(state['iter'] if state else 0, opt['path']['experiments_root'])
         position = cls.from_state(state, opt, given) if state else cls(seed=opt['manual_seed'])
@@ -51,7 +54,7 @@ class Position:
         return position
 
     @classmethod
-    def from_state(cls, state: dict[str, Any], opt: dict[str, Any], given: GivenOptions) -> 'Position':
+    def from_state(cls, state: dict[str, Any], opt: dict[str, Any], given: 'GivenOptions') -> 'Position':
         """Restore the progress counters from a saved training state."""
         state, folder = upgrade_state(state), Path(opt['path']['training_states'])
         is_own = Path(opt['path']['resume_state']).resolve().parent == folder.resolve()

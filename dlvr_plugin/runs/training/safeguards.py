@@ -16,7 +16,7 @@ from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.mistakes import is_allowed
 from dlvr_plugin.core.shared_generator import sharing
 from dlvr_plugin.core.workers import StopRequest
-from dlvr_plugin.options.given_options import changed_keys
+from dlvr_plugin.options.given_options import GivenOptions, changed_keys
 from dlvr_plugin.options.run_options import RunOptions
 from dlvr_plugin.options.yaml_reader import dotted
 from dlvr_plugin.runs.checks.loss_inputs import log_fitted_inputs
@@ -26,7 +26,7 @@ from dlvr_plugin.runs.training.loss_log import log_learning_rates, loss_values
 from dlvr_plugin.runs.training.optimizer_states import describe_optimizers, name_tensors, plain, with_new_options
 from dlvr_plugin.runs.training.precision import OperatorWatch, Precision
 from dlvr_plugin.runs.training.processes import any_process, check_unused_parameters, gather
-from dlvr_plugin.runs.training.protocols import GivenOptions, HasPhases, networks_of
+from dlvr_plugin.runs.training.protocols import HasPhases, networks_of
 from dlvr_plugin.runs.training.resume import Position, compare_divisions
 from dlvr_plugin.runs.training.updates import BalanceMonitor, GuardedUpdates
 from dlvr_plugin.stored.states import had_unfitted_losses, upgrade_state
