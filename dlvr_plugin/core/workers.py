@@ -180,3 +180,12 @@ def _call_or_discard(method: Callable[..., Any], descriptor: int, *args: str) ->
     with open(os.devnull, 'wb') as nowhere:
         os.dup2(nowhere.fileno(), descriptor)
     return method(*args)
+
+
+def gather(value: Any) -> list[Any]:
+    """Gather a value from all processes and return the values in rank order."""
+    if not dist.is_initialized():
+        return [value]
+    values = [None] * dist.get_world_size()
+    dist.all_gather_object(values, value)
+    return values

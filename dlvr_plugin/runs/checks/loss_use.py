@@ -28,6 +28,7 @@ from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.mistakes import is_allowed, with_opt_out
 from dlvr_plugin.core.versions import private
+from dlvr_plugin.core.workers import gather
 from dlvr_plugin.losses.combined_loss import CombinedLoss
 from dlvr_plugin.losses.loss_lookup import find_loss
 from dlvr_plugin.losses.targets import find_frame_keys
@@ -443,10 +444,7 @@ class LossUse:
     def _agree(self) -> dict[KeyPath, _Unused]:
         """Return the losses that no process has called. Once there are none, the processes need not meet again."""
         if self._open != {}:
-            everyone: list[Any] = [self._find_unused()]
-            if self._opt.get('dist') and dist.is_initialized():
-                everyone *= dist.get_world_size()
-                dist.all_gather_object(everyone, everyone[0])
+            everyone = gather(self._find_unused()) if self._opt.get('dist') else [self._find_unused()]
             self._open = {
                 key: _Unused(first.fact, all(each[key].is_unreachable for each in everyone))
                 for key, first in everyone[0].items()

@@ -3,9 +3,8 @@
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-import torch.distributed as dist
-
 from dlvr_plugin.core.mistakes import Check, is_allowed
+from dlvr_plugin.core.workers import gather
 from dlvr_plugin.options.rejection import reject
 
 
@@ -22,10 +21,7 @@ def reject_together(opt: Mapping[str, Any], found: list[Mistake]) -> list[str]:
 
     All processes must call this.
     """
-    gathered: list[Any] = [found]
-    if opt.get('dist') and dist.is_initialized():
-        gathered *= dist.get_world_size()
-        dist.all_gather_object(gathered, found)
+    gathered = gather(found) if opt.get('dist') else [found]
     mistakes: list[Mistake] = list(dict.fromkeys(each for own in gathered for each in own))
     for check, message, is_certain in mistakes:
         reject(opt, check, message, is_certain=is_certain)

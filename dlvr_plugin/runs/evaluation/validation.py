@@ -17,7 +17,6 @@ from pathlib import Path
 from typing import Any
 
 import torch
-import torch.distributed as dist
 from basicsr.models.base_model import BaseModel
 from basicsr.utils.dist_util import get_dist_info
 from torch import nn
@@ -30,7 +29,7 @@ from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.random_state import random_states_kept
-from dlvr_plugin.core.workers import StopRequest
+from dlvr_plugin.core.workers import StopRequest, gather
 from dlvr_plugin.core.wrappers import Function
 from dlvr_plugin.data.clips.images import write_image
 from dlvr_plugin.data.clips.store_writer import stamp_files
@@ -102,7 +101,7 @@ def measure_once(
     inputs = dataset, save_img, repr(model.opt['val']), _hash_networks(model), _stamp_dataset(dataset)
     last = records.get(id(dataset))
     is_valid = last is not None and last.inputs == inputs and last.stamp == _stamp(last.saved.values())
-    if not _in_all_processes(is_valid, is_distributed=model.opt['dist']):
+    if not all(gather(is_valid) if model.opt['dist'] else [is_valid]):
         values, images, saved = measure()
         records[id(dataset)] = _Record(inputs, int(iteration), values, images, saved, _stamp(saved.values()))
         return values, images
@@ -112,14 +111,6 @@ def measure_once(
             make_folder(target.parent)
             write_atomic(target, file.read_bytes())
     return last.values, last.images
-
-
-def _in_all_processes(is_true: bool, *, is_distributed: bool) -> bool:
-    if not is_distributed:
-        return is_true
-    answers: list[Any] = [None] * dist.get_world_size()
-    dist.all_gather_object(answers, is_true)
-    return all(answers)
 
 
 def _hash_networks(model: Any) -> object:
@@ -440,10 +431,8 @@ class _Run:
 
 def _gather(values: Values, images: ClipPictures) -> tuple[Values, ClipPictures]:
     """Gather and merge the metric values and TensorBoard images from all distributed processes."""
-    everything: list[Any] = [None] * dist.get_world_size()
-    dist.all_gather_object(everything, (values, images))
     merged: Values = {}
-    for part, part_images in everything:
+    for part, part_images in gather((values, images)):
         for clip, frames in part.items():
             merged.setdefault(clip, {}).update(frames)
         images.merge(part_images)

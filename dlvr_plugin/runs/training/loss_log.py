@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from statistics import fmean
 from typing import Any
 
-import torch.distributed as dist
 from torch import Tensor
 
+from dlvr_plugin.core.workers import gather
 from dlvr_plugin.losses.combined_loss import CombinedLoss
 from dlvr_plugin.weights.held_losses import modules_of
 
@@ -23,10 +23,7 @@ def loss_values(model: Any, *, across_processes: bool = False) -> dict[str, floa
     """
     modules = [each for each in modules_of(model) if isinstance(each[1], CombinedLoss) or _learns(each[1])]
     values = {name: float(value) for path, loss in modules for name, value in _values_of(_name_of(path), loss)}
-    if not (modules and across_processes and dist.is_initialized()):
-        return values
-    everyone: list[Any] = [None] * dist.get_world_size()
-    dist.all_gather_object(everyone, values)
+    everyone = gather(values) if modules and across_processes else [values]
     return {name: fmean(each[name] for each in everyone if name in each) for name in values}
 
 

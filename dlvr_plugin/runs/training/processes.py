@@ -19,6 +19,7 @@ from torch.nn.parallel import DistributedDataParallel
 
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
+from dlvr_plugin.core.workers import gather
 from dlvr_plugin.runs.training.protocols import WARM_UPS
 
 _PORTS = range(15000, 29000)  # below PyTorch's default and the ports that Linux assigns by itself
@@ -202,15 +203,6 @@ def _show(*what: str) -> str:
     with suppress(OSError, subprocess.SubprocessError):
         return subprocess.check_output(['scontrol', 'show', *what], text=True)
     return ''
-
-
-def gather(value: Any) -> list[Any]:
-    """Gather a value from all processes and return the values in rank order."""
-    if not dist.is_initialized():
-        return [value]
-    values = [None] * dist.get_world_size()
-    dist.all_gather_object(values, value)
-    return values
 
 
 def any_process(condition: bool, device: torch.device) -> bool:

@@ -21,7 +21,8 @@ from basicsr.models.lr_scheduler import CosineAnnealingRestartLR, MultiStepResta
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.filesystem.files import free_name, write_atomic
 from dlvr_plugin.core.platforms import rename
-from dlvr_plugin.runs.training.processes import check_same_start, gather
+from dlvr_plugin.core.workers import gather
+from dlvr_plugin.runs.training.processes import check_same_start
 from dlvr_plugin.runs.training.protocols import CountsIterations
 from dlvr_plugin.stored.states import upgrade_state
 from dlvr_plugin.weights.training_state import advise_new_run

@@ -15,7 +15,7 @@ from dlvr_plugin.core.errors import CheckpointError, DataError, DivergenceError,
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.mistakes import is_allowed
 from dlvr_plugin.core.shared_generator import sharing
-from dlvr_plugin.core.workers import StopRequest
+from dlvr_plugin.core.workers import StopRequest, gather
 from dlvr_plugin.options.given_options import GivenOptions, changed_keys
 from dlvr_plugin.options.run_options import RunOptions
 from dlvr_plugin.options.yaml_reader import dotted
@@ -25,7 +25,7 @@ from dlvr_plugin.runs.training.loaders import DataOrder, describe_loader_error, 
 from dlvr_plugin.runs.training.loss_log import log_learning_rates, loss_values
 from dlvr_plugin.runs.training.optimizer_states import describe_optimizers, name_tensors, plain, with_new_options
 from dlvr_plugin.runs.training.precision import OperatorWatch, Precision
-from dlvr_plugin.runs.training.processes import any_process, check_unused_parameters, gather
+from dlvr_plugin.runs.training.processes import any_process, check_unused_parameters
 from dlvr_plugin.runs.training.protocols import HasPhases, networks_of
 from dlvr_plugin.runs.training.resume import Position, compare_divisions
 from dlvr_plugin.runs.training.updates import BalanceMonitor, GuardedUpdates
