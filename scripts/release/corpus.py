@@ -85,7 +85,7 @@ def _write_weights(network: dict[str, Any], file: Path) -> str:
 
 
 def _option_file(name: str, folder: Path, tree: Path) -> Commands | None:
-    """Run a file for two iterations of a small network. Metrics that need a download are removed."""
+    """Run a file for a few iterations of a small network. Metrics that need a download are removed."""
     if not (tree / name).is_file():
         return None
     opt = read_options(tree / name)
@@ -118,6 +118,8 @@ def _option_file(name: str, folder: Path, tree: Path) -> Commands | None:
 def _shorten(opt: dict[str, Any]) -> None:
     train, loss = opt['train'], opt['train'].get('perceptual_opt') or {}
     train.update(total_iter=2, **({'init_t_iters': 1} if train.get('init_t_iters') else {}))
+    train.update({'total_iter': 4, 'tsa_iter': 2} if train.get('tsa_iter') else {})  # the warm-up must end
+    train.update({'ema_decay': 0.1} if train.get('ema_decay') else {})  # a higher decay would hardly follow the run
     opt['logger'].update(print_freq=1, use_tb_logger=False)
     loss.update({'random_weights': True} if loss.get('type') == 'LPIPSLoss' else {})
     loss.update({'path': None} if loss.get('path') else {})

@@ -55,7 +55,7 @@ def _tensors(value: Any, name: str) -> Iterator[tuple[str, torch.Tensor]]:
         yield name, torch.tensor(value, dtype=torch.float64)
     elif isinstance(value, (dict, list, tuple)):
         for key, each in value.items() if isinstance(value, dict) else enumerate(value):
-            yield from _tensors(each, f'{name}.{key}') if key not in ('options', 'setups') else ()
+            yield from _tensors(each, f'{name}.{key}') if key not in ('options', 'defaults', 'setups') else ()
 
 
 def find_differences(before: Outcome, after: Outcome) -> dict[str, str]:
