@@ -1,3 +1,3 @@
 """The plugin version, which ``setup.py`` also reads."""
 
-__version__ = '0.11.0'
+__version__ = '0.12.0'
