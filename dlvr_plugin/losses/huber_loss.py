@@ -7,7 +7,7 @@ from torch import Tensor, nn
 
 from dlvr_plugin.core.declarations import check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.losses.targets import report_narrow_output, target_of
+from dlvr_plugin.losses.targets import check_floating, report_narrow_output, target_of
 from dlvr_plugin.method._runtime.calls import note_call
 from dlvr_plugin.method.paper.huber import Delta, Reduction, Weight, huber_loss
 
@@ -61,6 +61,7 @@ class HuberLoss(nn.Module):
             )
         if pred.dim() == target.dim():
             report_narrow_output(self, pred, target)
+        check_floating('HuberLoss', pred, target)
         dtype = torch.promote_types(pred.dtype, target.dtype)  # with two types, the backward pass would fail
         pred, target = pred.to(dtype), target.to(dtype)
         return self.loss_weight * huber_loss(pred, target, weight, delta=self.delta, reduction=self.reduction)

@@ -11,7 +11,7 @@ from dlvr_plugin.core.declarations import NOT_EMPTY, NOT_NEGATIVE, POSITIVE, che
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.losses.loss_network_file import build_loss_network
-from dlvr_plugin.losses.targets import around_center, is_window_of, report_narrow_output
+from dlvr_plugin.losses.targets import around_center, check_floating, is_window_of, report_narrow_output
 from dlvr_plugin.method._tensors.inputs import check_order
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching
 from dlvr_plugin.method.paper.huber import Weight
@@ -137,6 +137,7 @@ class MatchingLoss(nn.Module):
         N is 0 if ``gt`` has too few frames, or the neighbors are not needed.
         """
         check_order(name := type(self).__name__, output, gt)
+        check_floating(name, output, gt)
         self._follow_network()
         radius = self.matching.radius if gt.dim() == 5 and gt.shape[1] > 2 * self.matching.radius else 0
         if output.dim() == 5 and output.shape[1] == 1:

@@ -128,6 +128,15 @@ def around_center(name: str, window: Tensor, radius: int = 0) -> Tensor:
     return window[:, center - radius : center + radius + 1]
 
 
+def check_floating(name: str, output: Tensor, gt: Tensor) -> None:
+    """Raise InvalidValueError for integer frames, whose range would not be [0, 1] after a conversion."""
+    if not (output.is_floating_point() and gt.is_floating_point()):
+        raise InvalidValueError(
+            f'{name} got an output of type {output.dtype} and ground truth of type {gt.dtype}. Convert both to '
+            'floating-point values in [0, 1].'
+        )
+
+
 def report_narrow_output(loss: nn.Module, output: Tensor, gt: Tensor) -> None:
     """Warn if the ground truth differs along an axis over which the output is broadcast.
 

@@ -171,3 +171,9 @@ def test_owner_of_a_frozen_loss_converts_to_channels_last():
     torch.nn.ModuleList([criterion]).to('cpu', torch.float64, memory_format=torch.channels_last)
     loss = criterion(*frames)
     assert (loss.item(), loss.dtype) == (pytest.approx(expected), torch.float64)
+
+
+@pytest.mark.parametrize('train_t', [False, True])
+def test_integer_ground_truth_is_rejected(train_t):
+    with pytest.raises(ValueError, match='uint8'):
+        DiscriminativeSpaceLoss(train_t=train_t)(torch.rand(1, 3, 32, 32), torch.ones(1, 3, 32, 32, dtype=torch.uint8))

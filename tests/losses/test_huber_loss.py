@@ -95,3 +95,8 @@ def test_output_and_target_of_different_types_have_a_gradient(dtypes):
     pred, target = (torch.rand(2, 3, 4, 4).to(each) for each in dtypes)
     (gradient,) = torch.autograd.grad(HuberLoss()(pred.requires_grad_(), target), pred)
     torch.testing.assert_close(gradient, *torch.autograd.grad(by_definition(pred, target, 0.01).mean(), pred))
+
+
+def test_integer_target_is_rejected():
+    with pytest.raises(ValueError, match='uint8'):
+        HuberLoss()(torch.rand(1, 3, 4, 4), torch.ones(1, 3, 4, 4, dtype=torch.uint8))
