@@ -83,11 +83,19 @@ def test_report_advises_the_weight_ratio_of_the_mixing_guide(pixel, perceptual, 
         ({PIXEL: {'type': 'CharbonnierLoss', 'loss_weight': 20}, PERCEPTUAL: {'type': 'ContentMatchingLoss'}}, 2000),
         ({PIXEL: {'type': 'CombinedLoss', 'losses': [L1, {**FROZEN, 'train_t': True}], 'weights': [1, 0.5]}}, 200),
         ({**SPACE, PIXEL: L1}, 100),
+        ({PIXEL: {**SUM, 'loss_weight': 1 / COUNT}, PERCEPTUAL: FROZEN}, 100),
     ],
 )
 def test_report_advises_the_weight_of_the_feature_losses_beside_l1(changes, factor):
     (report,) = reports_of(changes)
     assert report.endswith(f'by about {factor}.')
+
+
+def test_advice_beside_l1_also_names_a_separate_relation_loss():
+    parts = [{'type': 'ContentMatchingLoss'}, {'type': 'RelationMatchingLoss'}]
+    (report,) = reports_of({PIXEL: L1, PERCEPTUAL: {'type': 'CombinedLoss', 'losses': parts}})
+    assert all(each['type'] in report for each in parts)
+    assert report.endswith('by about 100.')
 
 
 def test_weak_feature_loss_beside_averaged_l1_is_only_a_warning():
@@ -111,8 +119,8 @@ def test_weak_feature_loss_beside_averaged_l1_is_only_a_warning():
         {PIXEL: SUM, PERCEPTUAL: {**LEARNED, 'loss_weight': COUNT / 10}},
         {PIXEL: SUM, PERCEPTUAL: {**LEARNED, 'loss_weight': 0}},
         {PIXEL: {**SUM, 'loss_weight': '1e-6'}, PERCEPTUAL: LEARNED},
-        {PIXEL: SUM, PERCEPTUAL: {'type': 'DiscriminativeSpaceLoss', 'content_weight': COUNT}},
-        {**SPACE, PIXEL: SUM, 'train.discriminative_opt': {'content_weight': COUNT}},
+        {PIXEL: SUMMED_HUBER, PERCEPTUAL: {'type': 'DiscriminativeSpaceLoss', 'content_weight': COUNT}},
+        {**SPACE, PIXEL: SUMMED_HUBER, 'train.discriminative_opt': {'content_weight': COUNT}},
         {**ADVERSARIAL, PIXEL: {**SUM, 'loss_weight': 1 / COUNT}},
         {PIXEL: {**SUM, 'reduction': []}, PERCEPTUAL: {**LEARNED, 'loss_weight': 'x'}, 'datasets': 3},
     ],

@@ -55,13 +55,11 @@ def _find_outweighed(setup: Setup, loss: Loss, terms: list[_Term]) -> Iterator[P
     strength = setup.weight_of(loss) * count * (_PSNR_GRADIENT if is_psnr else 1)
     limit = _LARGEST_RATIO['mean' if is_visible else 'sum']
     if not (weak := [each for each in terms if 0 < each.weight * limit < strength]):
-        return
-    # Other options may hold a loss on a few values, such as a latent code. A sum that is scaled down counts as a mean.
-    is_on_frames = setup.slot_of(loss.key) in (('pixel_opt',), ('perceptual_opt',))
+        return  # a sum that is scaled down counts as a mean
     # A custom loss may sum over the samples only, or be unrelated to PSNRLoss.
     names = {kind, *(each.__name__ for each in getattr(loss.cls, '__mro__', ()))}
     is_familiar = 'PSNRLoss' in names if is_psnr else bool(not loss.cls or loss.kind or names & {*PIXEL_LOSSES})
-    is_certain = is_on_frames and is_familiar and not is_visible
+    is_certain = _is_on_frames(setup, loss) and is_familiar and not is_visible
     is_certain &= any(strength * _gradient(loss, each) > limit * max(each.weight, 1) for each in weak)
     effect = f'{" and ".join(each.name for each in weak)} {"would" if is_certain else "may"} have almost no effect'
     weight, factor = number(loss.arguments.get('loss_weight')), setup.outer_weight(loss.key)
@@ -85,10 +83,15 @@ def _find_outweighed(setup: Setup, loss: Loss, terms: list[_Term]) -> Iterator[P
     yield Problem((*loss.key, name), message, is_harmless=not is_certain, check='outweighed_loss')
 
 
+def _is_on_frames(setup: Setup, loss: Loss) -> bool:
+    """Return False for the options that may hold a loss on a few values, such as a latent code."""
+    return setup.slot_of(loss.key) in (('pixel_opt',), ('perceptual_opt',))
+
+
 def _find_weak_beside_l1(setup: Setup, loss: Loss, terms: list[_Term]) -> Iterator[Problem]:
-    kind = loss.section['type']
-    is_averaged_l1 = kind in _L1_LOSSES and loss.arguments.get('reduction', 'mean') == 'mean'
-    if is_averaged_l1 and (advice := _advice_beside_l1(setup.weight_of(loss), terms)):
+    kind, is_sum = loss.section['type'], loss.arguments.get('reduction') == 'sum'
+    count = _values_per_batch(setup) if is_sum and _is_on_frames(setup, loss) else 1
+    if kind in _L1_LOSSES and (advice := _advice_beside_l1(setup.weight_of(loss) * count, terms)):
         message = f"is {kind}, which has a far larger gradient than the paper's HuberLoss.{advice}"
         yield Problem((*loss.key, 'type'), message, is_harmless=True, check='outweighed_loss')
 
@@ -98,7 +101,7 @@ def _advice_beside_l1(weight: float, terms: list[_Term]) -> str:
     paper = [each for each in terms if each.weight * each.delta > 0]
     if not paper or (factor := weight / sum(each.weight * each.delta for each in paper)) < _WEAK_RATIO:
         return ''
-    names = ' and '.join(each.name for each in paper)
+    names = ' and '.join(each.name for each in terms if each in paper or each.kind == 'RelationMatchingLoss')
     return f" For the paper's balance beside this loss, multiply the weights of {names} by about {factor:.0f}."
 
 
