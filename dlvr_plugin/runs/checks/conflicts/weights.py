@@ -55,7 +55,7 @@ def _find_outweighed(setup: Setup, loss: Loss, terms: list[_Term]) -> Iterator[P
     strength = setup.weight_of(loss) * count * (_PSNR_GRADIENT if is_psnr else 1)
     limit = _LARGEST_RATIO['mean' if is_visible else 'sum']
     if not (weak := [each for each in terms if 0 < each.weight * limit < strength]):
-        return  # a sum that is scaled down counts as a mean
+        return
     # A custom loss may sum over the samples only, or be unrelated to PSNRLoss.
     names = {kind, *(each.__name__ for each in getattr(loss.cls, '__mro__', ()))}
     is_familiar = 'PSNRLoss' in names if is_psnr else bool(not loss.cls or loss.kind or names & {*PIXEL_LOSSES})
@@ -89,8 +89,10 @@ def _is_on_frames(setup: Setup, loss: Loss) -> bool:
 
 
 def _find_weak_beside_l1(setup: Setup, loss: Loss, terms: list[_Term]) -> Iterator[Problem]:
-    kind, is_sum = loss.section['type'], loss.arguments.get('reduction') == 'sum'
-    count = _values_per_batch(setup) if is_sum and _is_on_frames(setup, loss) else 1
+    kind, is_on_frames = loss.section['type'], _is_on_frames(setup, loss)
+    if not is_on_frames and any(each.kind == 'HuberLoss' for each in terms):
+        return  # that is the pixel loss, and this one may compare something else, such as optical flow
+    count = _values_per_batch(setup) if is_on_frames and loss.arguments.get('reduction') == 'sum' else 1
     if kind in _L1_LOSSES and (advice := _advice_beside_l1(setup.weight_of(loss) * count, terms)):
         message = f"is {kind}, which has a far larger gradient than the paper's HuberLoss.{advice}"
         yield Problem((*loss.key, 'type'), message, is_harmless=True, check='outweighed_loss')
