@@ -48,9 +48,10 @@ class HuberLoss(nn.Module):
             A scalar tensor, or a tensor with the shape of ``pred`` if ``reduction`` is 'none'.
 
         Raises:
-            InvalidValueError: If a window has an even number of frames, or the shapes differ in another way. The
-                target is broadcast, except over the frames of a clip. The output is broadcast only if it has as many
-                dimensions as the target, as a one-channel output has with gray ground truth in three channels.
+            InvalidValueError: If a tensor has an integer type, a window has an even number of frames, or the shapes
+                differ in another way. The target is broadcast, except over the frames of a clip. The output is
+                broadcast only if it has as many dimensions as the target, as a one-channel output has with gray ground
+                truth in three channels.
         """
         note_call(self)
         target = target_of('HuberLoss', pred, target)
