@@ -19,8 +19,7 @@ import torch
 from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.basicsr_integration.patches import speedups
 from dlvr_plugin.core.program import freeze_objects, garbage_collection_paused
-from dlvr_plugin.data.clips.clip_folders import log_once
-from dlvr_plugin.metrics.spec import load_network
+from tests.process_state import restored_state
 
 _CONVENIENCE = ('tests/benchmarks/', 'tests/cli/', 'tests/tools/', 'tests/data/video/')
 # Instructions for enabling skipped tests, keyed by a substring of the skip reason.
@@ -57,6 +56,20 @@ def pytest_runtest_setup(item):
 def pytest_collection():
     with garbage_collection_paused():
         return (yield)
+
+
+@pytest.fixture(scope='module', autouse=True)
+def _restored_after_file(tmp_path_factory):
+    """Undo the changes of module-scoped fixtures after the last test of their file."""
+    with restored_state(tmp_path_factory.getbasetemp()):
+        yield
+
+
+@pytest.fixture(autouse=True)
+def _restored_after_test(tmp_path_factory):
+    """Undo the changes of a test and its fixtures. Fixtures with a wider scope are set up earlier, and keep theirs."""
+    with restored_state(tmp_path_factory.getbasetemp()):
+        yield
 
 
 @pytest.fixture(scope='module', autouse=True)
@@ -149,7 +162,8 @@ def make_clips(root: Path, *, number: int = 3, length: int = 7, size: tuple[int,
 
 @pytest.fixture(scope='session')
 def _original_clips(tmp_path_factory):
-    return make_clips(tmp_path_factory.mktemp('original_clips'))
+    with restored_state(tmp_path_factory.getbasetemp()):
+        return make_clips(tmp_path_factory.mktemp('original_clips'))
 
 
 @pytest.fixture
@@ -167,18 +181,13 @@ def no_legacy_loader(monkeypatch):
 @pytest.fixture
 def host_log():
     """The messages that BasicSR's logger receives during the test, including those that appear once per process."""
-    for logs_once in (load_network, log_once):
-        logs_once.cache_clear()
     messages: list[str] = []
     handler = logging.Handler()
     handler.emit = lambda record: messages.append(record.getMessage())
     logger = logging.getLogger('basicsr')
-    level = logger.level
     logger.setLevel(logging.INFO)
     logger.addHandler(handler)
-    yield messages
-    logger.removeHandler(handler)
-    logger.setLevel(level)
+    return messages
 
 
 @pytest.hookimpl(wrapper=True)

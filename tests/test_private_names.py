@@ -37,17 +37,11 @@ import torch.utils._python_dispatch as dispatch
 from torch import nn
 from torch.utils.checkpoint import checkpoint
 
-from dlvr_plugin.core import versions
 from dlvr_plugin.method._runtime import recomputation
 from dlvr_plugin.models.windows import version_of
 from dlvr_plugin.runs.training.updates import _divide
 from tests.helpers import REPOSITORY
 from tests.method.calls import assert_same, pair, seeded_loss, step
-
-
-@pytest.fixture(autouse=True)
-def forget_warnings():
-    versions._warn_once.cache_clear()
 
 
 def train():

@@ -39,7 +39,6 @@ def python(tmp_path):
 @pytest.fixture
 def pipeline(tmp_path, monkeypatch):
     """Call BasicSR's ``train_pipeline`` or ``test_pipeline`` in this process, to avoid the Python startup time."""
-    monkeypatch.setattr(sys, 'excepthook', sys.excepthook)
 
     def run(opt, *flags, root=tmp_path, script=None):
         script = script or ('train' if 'train' in opt else 'test')

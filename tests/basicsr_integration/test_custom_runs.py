@@ -171,7 +171,6 @@ def test_commented_script_keeps_the_safeguards_and_releases_them(opt, monkeypatc
     Path('fork').mkdir()
     Path('fork/train.py').write_text(source.replace('    # parse options', '    """Trains."""\n    # no \'amp\''))
     monkeypatch.setattr(sys, 'argv', ['train.py', '-opt', str(write_options(opt, Path('run.yml')))])
-    monkeypatch.setattr(sys, 'excepthook', sys.excepthook)
     handler = signal.getsignal(signal.SIGTERM)
     runpy.run_path(str(Path('fork/train.py').resolve()), run_name='__main__')
     assert 'seed' in torch.load(state_file(2))
@@ -336,7 +335,6 @@ def test_modified_loop_does_not_give_moments_to_other_layers(opt, monkeypatch, l
     Path('fork').mkdir()
     Path('fork/train.py').write_text((INSTALLED / 'train.py').read_text().replace('epoch = 0', 'epoch = 0 * 1'))
     monkeypatch.setattr(sys, 'argv', ['train.py', '-opt', 'run.yml', '--auto_resume'])
-    monkeypatch.setattr(sys, 'excepthook', sys.excepthook)
     opt['logger']['save_checkpoint_freq'] = 1
 
     def train(**changes):
@@ -483,7 +481,6 @@ def test_attribute_of_a_module_is_not_mistaken_for_an_option(entry_point, opt, h
 
 
 def test_parsing_an_explicit_gpu_count_does_not_start_cuda(opt, monkeypatch):
-    monkeypatch.setattr(sys, 'excepthook', sys.excepthook)
     monkeypatch.setattr(sys, 'argv', ['train.py', '-opt', str(write_options(opt | {'num_gpu': 1}, Path('run.yml')))])
     monkeypatch.setattr(torch.cuda, 'is_available', lambda: pytest.fail('CUDA was started'))
     with RUN_RESOURCES:

@@ -217,7 +217,6 @@ def test_option_file_and_loss_weights_follow_their_folder(opt, earlier_run, tmp_
     opt['train']['own'] = {'files': [str(earlier_run)]}
     (file := earlier_run.parents[1] / 'run.yml').write_text(yaml.safe_dump(opt))
     monkeypatch.setattr(sys, 'argv', ['train.py', '-opt', str(file)])
-    monkeypatch.setattr(sys, 'excepthook', sys.excepthook)
     sys.modules['basicsr.train'].train_pipeline(str(tmp_path))
     assert 'tiny_archived_' in seen[0]
     assert file.exists()
@@ -310,10 +309,7 @@ def test_listings_go_only_to_the_log_file(entry_point, opt, tmp_path):
     screen, handler = [], logging.StreamHandler()
     handler.emit = lambda record: screen.append(record.getMessage())
     get_root_logger().addHandler(handler)
-    try:
-        assert entry_point(opt) == 0
-    finally:
-        get_root_logger().removeHandler(handler)
+    assert entry_point(opt) == 0
     log = next(tmp_path.glob('experiments/tiny/*.log')).read_text()
     assert all(text in log and text not in ''.join(screen) for text in ('(conv_first)', 'num_feat: 4'))
 

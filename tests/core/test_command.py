@@ -52,14 +52,8 @@ def test_user_error_is_reported_without_traceback(kind, host_log, capsys):
 
 @pytest.mark.parametrize('kind', [RuntimeError, TypeError, ValueError, KeyError, AssertionError])
 def test_unexpected_error_prints_traceback_to_console_and_log(kind, tmp_path, capsys):
-    logger = set_up_log(tmp_path / 'run.log')
-    screen = logging.StreamHandler()
-    logger.addHandler(screen)
-    try:
-        assert exit_code_of(raising(kind('shapes do not fit'))) == 1
-    finally:
-        for handler in (screen, *(each for each in logger.handlers if isinstance(each, logging.FileHandler))):
-            logger.removeHandler(handler)
+    set_up_log(tmp_path / 'run.log')
+    assert exit_code_of(raising(kind('shapes do not fit'))) == 1
     for text in ((tmp_path / 'run.log').read_text(), capsys.readouterr().err):
         assert 'Traceback (most recent call last)' in text
         assert 'in action' in text

@@ -20,13 +20,8 @@ def screen():
     logger = get_root_logger()
     handler = logging.StreamHandler()
     handler.emit = lambda record: messages.append(record.getMessage())
-    level = logger.level
     logger.addHandler(handler)
-    yield messages
-    for each in logger.handlers[:]:
-        if each is handler or isinstance(each, logging.FileHandler):
-            logger.removeHandler(each)
-    logger.setLevel(level)
+    return messages
 
 
 def test_options_and_network_listings_are_logged_only_to_file(tmp_path, screen):

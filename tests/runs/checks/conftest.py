@@ -13,5 +13,4 @@ def problems(host_log):
     handler = logging.Handler(logging.WARNING)
     handler.emit = lambda record: record.module.endswith('base_model') or messages.append(record.getMessage())
     logging.getLogger('basicsr').addHandler(handler)
-    yield messages
-    logging.getLogger('basicsr').removeHandler(handler)
+    return messages

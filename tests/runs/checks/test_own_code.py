@@ -113,7 +113,6 @@ def own_script(root):
 def test_own_script_with_two_training_sets_gets_no_warning(real_data, tmp_path, monkeypatch, problems):
     opt = included_file('mixed', real_data, BRIGHT | NO_VAL | {'network_g.center_frame_idx': 4})
     opt['datasets'] = {f'train_{n}': included_file('mixed', real_data)['datasets']['train'] for n in (1, 2)}
-    monkeypatch.setattr(sys, 'excepthook', sys.excepthook)
     monkeypatch.setattr(sys, 'argv', ['own.py', '-opt', str(write_options(opt, tmp_path / 'run.yml'))])
     try:
         model = own_script(str(tmp_path))

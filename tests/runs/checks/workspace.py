@@ -11,6 +11,7 @@ import torch
 
 import dlvr_plugin
 from tests.helpers import REPOSITORY, make_lmdb, make_lq, read_options
+from tests.process_state import restored_state
 
 REMOVED = object()
 SMALL_EDVR = {'num_feat': 32, 'deformable_groups': 4, 'num_extract_block': 2, 'num_reconstruct_block': 16}
@@ -84,7 +85,11 @@ def first_release_name(name):
 
 @pytest.fixture(scope='session')
 def real_data(tmp_path_factory):
-    root = tmp_path_factory.mktemp('real_data')
+    with restored_state(tmp_path_factory.getbasetemp()):
+        return _write_real_data(tmp_path_factory.mktemp('real_data'))
+
+
+def _write_real_data(root):
     photos = [each()[..., ::-1] for each in (skimage.data.astronaut, skimage.data.coffee, skimage.data.chelsea)]
     photos = [cv2.resize(each, (160, 160), interpolation=cv2.INTER_AREA) for each in photos]
     frames = [f'{index:08d}' for index in range(100)]
