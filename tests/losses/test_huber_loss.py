@@ -1,5 +1,6 @@
 import re
 
+import numpy as np
 import pytest
 import torch
 import torch.nn.functional as F
@@ -100,3 +101,25 @@ def test_output_and_target_of_different_types_have_a_gradient(dtypes):
 def test_integer_target_is_rejected():
     with pytest.raises(ValueError, match='uint8'):
         HuberLoss()(torch.rand(1, 3, 4, 4), torch.ones(1, 3, 4, 4, dtype=torch.uint8))
+
+
+@pytest.mark.parametrize('axes', [(), (2,), (1,), (0, 1), (0, 1, 2), (3, 4), (0, 1, 2, 3, 4)], ids=str)
+def test_mask_that_broadcasts_gives_the_weighted_mean(axes):
+    pred, target = torch.rand(2, 2, 5, 3, 4, 6, dtype=torch.float64) / 20
+    weight = torch.rand([1 if axis in axes else side for axis, side in enumerate(pred.shape)], dtype=torch.float64)
+    error = (pred - target).abs().numpy()
+    distances = np.where(error <= 0.01, error**2 / 2, 0.01 * error - 0.01**2 / 2)
+    expected = np.average(distances, weights=np.broadcast_to(weight.numpy(), error.shape))
+    assert HuberLoss()(pred, target, weight).item() == pytest.approx(expected, rel=1e-12)
+
+
+@pytest.mark.parametrize('dtype', [torch.float32, torch.bool])
+def test_empty_mask_gives_zero_loss_and_gradient(dtype):
+    pred = torch.rand(1, 3, 4, 4, requires_grad=True)
+    (loss := HuberLoss()(pred, torch.rand(1, 3, 4, 4), torch.zeros(1, 1, 4, 4, dtype=dtype))).backward()
+    assert (loss.item(), pred.grad.count_nonzero().item()) == (0, 0)
+
+
+def test_large_mask_does_not_overflow_in_float16():
+    pred = torch.ones(1, 3, 256, 256, dtype=torch.float16)
+    assert HuberLoss(delta=1.0)(pred, 0 * pred, pred).item() == 0.5

@@ -2,6 +2,7 @@
 
 from typing import Annotated, Literal
 
+import torch
 import torch.nn.functional as F
 from torch import Tensor
 
@@ -40,11 +41,10 @@ def huber_loss(
     Args:
         pred: Predicted tensor of any shape.
         target: Target tensor of the same shape.
-        weight: Optional elementwise weights. They must have as many dimensions as ``pred``, and either one channel or
-            as many channels as ``pred``.
+        weight: Optional elementwise weights of the same shape, in which any dimension may have size 1.
         delta: Positive threshold at which the loss changes from quadratic to linear.
         reduction: 'none' keeps the input shape, and 'mean' and 'sum' return a scalar. With ``weight``, 'mean' returns
-            the weighted mean.
+            the weighted mean, or 0 if all weights are 0.
 
     Returns:
         The non-negative loss.
@@ -56,12 +56,15 @@ def huber_loss(
     """
     if weight is None:
         return F.huber_loss(pred, target, reduction=reduction, delta=delta)
-    if weight.dim() != pred.dim() or weight.shape[1] not in (1, pred.shape[1]):
+    loss = huber(pred, target, delta)
+    if weight.dim() != loss.dim() or any(a not in (1, b) for a, b in zip(weight.shape, loss.shape, strict=True)):
         raise InvalidValueError(
-            f'weight must have the same number of dimensions as pred, and either 1 channel or as many channels as '
-            f'pred. Got weight of shape {tuple(weight.shape)} and pred of shape {tuple(pred.shape)}.'
+            f'weight must have the shape of pred, in which any dimension may have size 1. Got weight of shape '
+            f'{tuple(weight.shape)} and pred of shape {tuple(pred.shape)}.'
         )
-    loss = huber(pred, target, delta) * weight
-    if reduction == 'none':
-        return loss
-    return loss.sum() if reduction == 'sum' else loss.sum() / (weight.sum() * (pred.shape[1] // weight.shape[1]))
+    loss = loss * weight
+    if reduction != 'mean':
+        return loss.sum() if reduction == 'sum' else loss
+    dtype = torch.promote_types(loss.dtype, torch.float32)  # the sums would overflow in float16
+    total = weight.sum(dtype=dtype) * (loss.numel() // max(weight.numel(), 1))
+    return (loss.sum(dtype=dtype) / total.masked_fill(total == 0, 1)).to(loss.dtype)
