@@ -9,7 +9,7 @@ import math
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Executor, Future
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -112,17 +112,18 @@ class ClipFrame:
 def exact_convolutions() -> Iterator[None]:
     """Switch off TF32 and autotuning in cuDNN's convolutions, whichever API a script has used to configure TF32."""
     cudnn: Any = torch.backends.cudnn
-    # Since PyTorch 2.9, reading allow_tf32 raises an error once a script has set fp32_precision.
-    conv = getattr(cudnn, 'conv', None)
-    owner, name, exact = (conv, 'fp32_precision', 'ieee') if conv else (cudnn, 'allow_tf32', False)
-    before = getattr(owner, name), cudnn.benchmark
-    setattr(owner, name, exact)
-    cudnn.benchmark = False
+    settings: list[tuple[Any, str, object]] = [(cudnn, 'benchmark', False)]
+    with suppress(RuntimeError):  # since PyTorch 2.9, reading allow_tf32 fails if it disagrees with fp32_precision
+        settings += [(cudnn, 'allow_tf32', False)] * cudnn.allow_tf32
+    settings += [(getattr(cudnn, name), 'fp32_precision', 'ieee') for name in ('conv', 'rnn') if hasattr(cudnn, 'conv')]
+    before = [(owner, name, getattr(owner, name)) for owner, name, _ in settings]
     try:
+        for setting in settings:
+            setattr(*setting)
         yield
     finally:
-        setattr(owner, name, before[0])
-        cudnn.benchmark = before[1]
+        for setting in before:
+            setattr(*setting)
 
 
 def score_clip(

@@ -397,3 +397,11 @@ def test_exact_convolutions_keep_the_setting_of_the_current_tf32_api(request, pr
     with exact_convolutions():
         assert conv.fp32_precision == 'ieee'
     assert conv.fp32_precision == precision
+
+
+def test_metric_can_use_cudnn_flags_within_exact_convolutions():
+    with exact_convolutions():
+        assert not torch.backends.cudnn.allow_tf32
+        with torch.backends.cudnn.flags(enabled=True):
+            pass
+    assert torch.backends.cudnn.allow_tf32
