@@ -131,12 +131,20 @@ def upgrade_loss_settings(state: Mapping[str, Any], holders: Iterable[tuple[str,
     return found
 
 
-def upgrade_automatic_settings(state: Mapping[str, Any], options: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the ``automatic_settings`` of a run that resumes with ``options``. The states up to 0.11 have none."""
+def upgrade_automatic_settings(
+    state: Mapping[str, Any], options: Mapping[str, Any], feature_losses: set[str]
+) -> dict[str, Any]:
+    """Return the ``automatic_settings`` of a run that resumes with ``options``. The states up to 0.11 have none.
+
+    ``feature_losses`` are the types in ``options`` that are, or inherit from, one of the paper's feature losses.
+    """
     settings = dict(state.get('automatic_settings') or {})
     before, after = ([each.get('type') for each in _sections_in(x)] for x in (state.get('options'), options))
     if before and 'AntialiasingLoss' not in before and 'AntialiasingLoss' in after:  # it has no earlier weight to keep
         settings['derives_antialiasing_weight'] = True
+    unweighted = [each.get('type') for each in _sections_in(state.get('options')) if 'loss_weight' not in each]
+    if before and feature_losses and not any(name in unweighted for name in feature_losses):  # no default to keep
+        settings['derives_feature_weight'] = True
     return settings
 
 

@@ -16,6 +16,7 @@ from dlvr_plugin.method._tensors.inputs import MIN_SIZE
 from dlvr_plugin.method.recipes.builtin import SETTINGS
 from dlvr_plugin.options.yaml_reader import dotted, value_at
 from dlvr_plugin.runs.checks.conflicts.setup import PIXEL_LOSSES, Loss, Setup, number
+from dlvr_plugin.runs.checks.conflicts.weights import FEATURE_LOSSES, derive_feature_weight
 from dlvr_plugin.stored.states import upgrade_automatic_settings
 from dlvr_plugin.weights.checkpoint import read_checkpoint
 
@@ -26,13 +27,16 @@ _LARGEST_EMA_REMAINDER = 0.05  # the fraction of the initial weights in the fina
 def apply_automatic_settings(model: Any, *, uses_plugin: bool) -> None:
     """Complete ``model.opt`` before the model builds its networks and losses from it."""
     setup = Setup(model.opt, type(model))
-    if uses_plugin:
+    features = [each for each in setup.losses.values() if each.kind in FEATURE_LOSSES]
+    if uses_plugin or features:  # a subclass of a feature loss has a name that is not the plugin's
         model.automatic_settings = {}
         if state := setup.path('resume_state'):
+            names = {each.section['type'] for each in features}
             with suppress(CheckpointError):  # a fork may save its states in another format
-                model.automatic_settings = upgrade_automatic_settings(read_checkpoint(state), model.opt)
+                model.automatic_settings = upgrade_automatic_settings(read_checkpoint(state), model.opt, names)
         _fit_grid_period(model, setup)
         _fit_antialiasing_weight(model, setup)
+        _fit_feature_weights(model, setup, features)
         _keep_propagation_frozen(model, setup)
     _warm_up_ema(model, setup)
 
@@ -78,6 +82,21 @@ def _fit_antialiasing_weight(model: Any, setup: Setup) -> None:
         if loss.kind == 'AntialiasingLoss' and loss.leaves_default('loss_weight') and factor in shared:
             weight = slope / factor if choose(model, 'derives_antialiasing_weight', True) else None
             _set_default(loss, 'loss_weight', weight, "which is HuberLoss's weight times its delta")
+
+
+def _fit_feature_weights(model: Any, setup: Setup, features: list[Loss]) -> None:
+    """Scale the paper's feature losses, which are made for its Huber loss, to the run's pixel losses."""
+    derives = choose(model, 'derives_feature_weight', bool(features))
+    for loss in features:
+        weight, pixels = derive_feature_weight(setup, loss) or (None, [])
+        if pixels:
+            names = ' and '.join(f'{dotted(each.key)} ({each.section["type"]})' for each in pixels)
+            _set_default(loss, 'loss_weight', weight if derives else None, f"for the paper's balance with {names}")
+        elif weight and (setup.train('pixel_opt') or not setup.has_known_step):  # otherwise there is no pixel loss
+            get_logger().warning(
+                f'{dotted(loss.key)}.loss_weight stays 1, because the strength of the pixel loss is unknown. Set it '
+                'to 1 if that loss is like HuberLoss, or to 100 if it is like an averaged L1 loss.'
+            )
 
 
 def _keep_propagation_frozen(model: Any, setup: Setup) -> None:

@@ -14,14 +14,13 @@ from tests.options.examples import CLIPS, GAN, VGG, read
 PIXEL, PERCEPTUAL = 'train.pixel_opt', 'train.perceptual_opt'
 SUM, LEARNED = {'type': 'CharbonnierLoss', 'reduction': 'sum'}, {'type': 'LearnedPerceptualLoss'}
 SUMMED_HUBER, FROZEN = {**SUM, 'type': 'HuberLoss'}, {'type': 'DiscriminativeSpaceLoss'}
-L1 = {'type': 'L1Loss'}
+L1, WEIGHTED = {'type': 'L1Loss'}, {**FROZEN, 'loss_weight': 1}
 COUNT = 16 * 3 * 128**2  # values per batch in the base file
 WITH_T = {'host_model': 'SRModel', 'network_t': {'type': 'LossNetT'}, 'train.optim_t': {'type': 'Adam', 'lr': 0.1}}
 SPACE, ADVERSARIAL = ({**WITH_T, 'model_type': f'{name}Model'} for name in ('DiscriminativeSpace', 'Adversarial'))
 PLUGIN_LOSSES = (
     'AntialiasingLoss',
     'LearnedPerceptualLoss',
-    'DiscriminativeSpaceLoss',
     'LPIPSLoss',
     'WarpingLoss',
     'AmplitudeLoss',
@@ -38,6 +37,8 @@ def reports_of(changes):
     ('changes', 'parts'),
     [
         *(({PIXEL: SUM, PERCEPTUAL: {'type': name}}, [f'{PIXEL}.reduction', name]) for name in PLUGIN_LOSSES),
+        ({PIXEL: SUM, PERCEPTUAL: WEIGHTED}, [f'{PIXEL}.reduction', 'DiscriminativeSpaceLoss']),
+        ({PIXEL: {'type': 'PSNRLoss'}, PERCEPTUAL: FROZEN}, [f'{PIXEL}.type', 'L1Loss']),
         *(
             ({PIXEL: {**SUM, 'type': name}, PERCEPTUAL: LEARNED}, [f'{COUNT:,}', 'reduction: mean'])
             for name in ('L1Loss', 'MSELoss', 'HuberLoss')
@@ -61,10 +62,11 @@ def test_drowned_loss_is_reported_once(changes, parts):
 @pytest.mark.parametrize(
     ('pixel', 'perceptual', 'weight'),
     [
-        (SUMMED_HUBER, FROZEN, 1),
+        (SUMMED_HUBER, WEIGHTED, 1),
         (SUMMED_HUBER, {'type': 'ContentMatchingLoss', 'loss_weight': 4}, 4),
         (SUMMED_HUBER, {**FROZEN, 'loss_weight': 0.1}, 0.1),
-        ({'type': 'CombinedLoss', 'losses': [SUMMED_HUBER, FROZEN], 'weights': [2, 1]}, None, 0.5),
+        ({'type': 'CombinedLoss', 'losses': [SUMMED_HUBER, WEIGHTED], 'weights': [2, 1]}, None, 0.5),
+        (SUMMED_HUBER, {'type': 'CombinedLoss', 'losses': [FROZEN, LEARNED]}, 1),
         (SUMMED_HUBER, LEARNED, 1),
         (SUM, {**FROZEN, 'loss_weight': 100}, 1),
     ],
@@ -77,14 +79,12 @@ def test_report_advises_the_weight_ratio_of_the_mixing_guide(pixel, perceptual, 
 @pytest.mark.parametrize(
     ('changes', 'factor'),
     [
-        ({PIXEL: SUM, PERCEPTUAL: FROZEN}, 100),
-        ({PIXEL: {'type': 'PSNRLoss'}, PERCEPTUAL: FROZEN}, 100),
-        ({PIXEL: L1, PERCEPTUAL: FROZEN}, 100),
-        ({PIXEL: {'type': 'CharbonnierLoss', 'loss_weight': 20}, PERCEPTUAL: {'type': 'ContentMatchingLoss'}}, 2000),
+        ({PIXEL: L1, PERCEPTUAL: WEIGHTED}, 100),
+        ({PIXEL: {'type': 'CharbonnierLoss', 'loss_weight': 20}, PERCEPTUAL: WEIGHTED}, 2000),
         ({PIXEL: {'type': 'CombinedLoss', 'losses': [L1, {**FROZEN, 'train_t': True}], 'weights': [1, 0.5]}}, 200),
         ({**SPACE, PIXEL: L1}, 100),
-        ({PIXEL: None, 'train.l1_opt': L1, PERCEPTUAL: FROZEN}, 100),
-        ({PIXEL: {**SUM, 'loss_weight': 1 / COUNT}, PERCEPTUAL: FROZEN}, 100),
+        ({PIXEL: None, 'train.l1_opt': L1, PERCEPTUAL: WEIGHTED}, 100),
+        ({PIXEL: {**SUM, 'loss_weight': 1 / COUNT}, PERCEPTUAL: WEIGHTED}, 100),
     ],
 )
 def test_report_advises_the_weight_of_the_feature_losses_beside_l1(changes, factor):
@@ -92,21 +92,25 @@ def test_report_advises_the_weight_of_the_feature_losses_beside_l1(changes, fact
     assert report.endswith(f'by about {factor}.')
 
 
-def test_advice_beside_l1_also_names_a_separate_relation_loss():
-    parts = [{'type': 'ContentMatchingLoss'}, {'type': 'RelationMatchingLoss'}]
+@pytest.mark.parametrize('given', [{}, {'loss_weight': 1}])
+def test_advice_beside_l1_also_names_a_separate_relation_loss_that_has_a_weight(given):
+    parts = [{'type': 'ContentMatchingLoss', 'loss_weight': 1}, {'type': 'RelationMatchingLoss', **given}]
     (report,) = reports_of({PIXEL: L1, PERCEPTUAL: {'type': 'CombinedLoss', 'losses': parts}})
-    assert all(each['type'] in report for each in parts)
+    assert [each['type'] in report for each in parts] == [True, bool(given)]
     assert report.endswith('by about 100.')
 
 
 def test_weak_feature_loss_beside_averaged_l1_is_only_a_warning():
-    assert not [*find_certain_conflicts(read({PIXEL: L1, PERCEPTUAL: FROZEN}).value)]
+    assert not [*find_certain_conflicts(read({PIXEL: L1, PERCEPTUAL: WEIGHTED}).value)]
 
 
 @pytest.mark.parametrize(
     'changes',
     [
         {PIXEL: SUM},
+        *({PIXEL: each, PERCEPTUAL: FROZEN} for each in (L1, SUM, SUMMED_HUBER, {**SUM, 'type': 'MSELoss'})),
+        {PIXEL: {'type': 'CombinedLoss', 'losses': [SUM, FROZEN]}},
+        {PIXEL: None, 'train.l1_opt': L1, PERCEPTUAL: FROZEN},
         {PIXEL: L1, PERCEPTUAL: {**FROZEN, 'loss_weight': 100}},
         {PIXEL: L1, PERCEPTUAL: {**FROZEN, 'loss_weight': 10}},
         {PIXEL: L1, PERCEPTUAL: {**FROZEN, 'loss_weight': 0}},

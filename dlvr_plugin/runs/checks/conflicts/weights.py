@@ -1,4 +1,4 @@
-"""Finds the weights and periods with which one of the plugin's losses has little effect."""
+"""Derives the weight of the paper's feature losses, and finds the options with which a loss has little effect."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
@@ -12,8 +12,11 @@ _LARGEST_RATIO = {'sum': 100, 'mean': 10_000}
 _PSNR_GRADIENT, _MSE_GRADIENT = 275, 0.06
 _GAN_WEIGHT = 0.008  # beside a learned loss of weight 1. Real-ESRGAN has 0.1 beside a VGG loss
 _FROZEN_CONTENT_LOSSES = ('DiscriminativeSpaceLoss', 'ContentMatchingLoss')
-_HUBER_DISTANCES = (*_FROZEN_CONTENT_LOSSES, 'RelationMatchingLoss', 'HuberLoss', 'DiscriminativeSpaceModel')
+FEATURE_LOSSES = (*_FROZEN_CONTENT_LOSSES, 'RelationMatchingLoss')
+_HUBER_DISTANCES = (*FEATURE_LOSSES, 'HuberLoss', 'DiscriminativeSpaceModel')
 _L1_LOSSES = ('L1Loss', 'CharbonnierLoss')
+_GRADIENTS = {**dict.fromkeys(_L1_LOSSES, 1.0), 'MSELoss': _MSE_GRADIENT}
+_PAPER_DELTA = 0.01
 _WEAK_RATIO = 50  # from this ratio of the gradients, the paper's losses leave little effect
 _UNKNOWN_CROP = 64  # pixels; a small guess if the dataset has no gt_size
 # The section in which each model with a loss network has its own loss, and the keys of its weight with their defaults.
@@ -30,6 +33,42 @@ class _Term(NamedTuple):
     kind: str
     weight: float  # as a multiple of the default
     delta: float  # of the paper's feature losses, which limits their gradient. It is 0 for other losses
+    is_derived: bool = False
+
+
+def derive_feature_weight(setup: Setup, loss: Loss) -> tuple[float, list[Loss]] | None:
+    """Return the ``loss_weight`` that gives a feature loss the paper's balance, and the pixel losses that it follows.
+
+    The weight is 1 if no pixel loss is known. Return None for other losses, and if the user has chosen a weight.
+    """
+    has_default = loss.leaves_default('loss_weight') and _matching_weight(loss.arguments, 'content_weight', 1.0) == 1
+    delta = number(loss.arguments.get('delta'), _PAPER_DELTA)
+    if loss.kind not in FEATURE_LOSSES or not has_default or delta <= 0:
+        return None
+    slopes = {key: slope for key, each in setup.losses.items() if (slope := _slope(setup, each, loss, delta)) > 0}
+    near = [key for key in slopes if _is_beside(setup, setup.losses[key], loss)]
+    keys = near if near or setup.train('pixel_opt') else [*slopes]  # a custom model may have another name for it
+    # A factor that a CombinedLoss applies only to this loss is already the user's choice of its weight.
+    sums = (each for each in setup.losses.values() if any(key[:-2][: len(each.key)] == each.key for key in keys))
+    shared = {1, *map(setup.outer_weight, keys), *map(setup.weight_of, sums)} - {0}
+    if (factor := setup.outer_weight(loss.key)) not in shared:
+        return None
+    return sum(slopes[key] for key in keys) / delta / factor or 1.0, [setup.losses[key] for key in keys]
+
+
+def _slope(setup: Setup, pixel: Loss, loss: Loss, delta: float) -> float:
+    """Return a pixel loss's gradient as a multiple of the gradient of an averaged L1 loss, or 0 if it is unknown."""
+    slope = _GRADIENTS.get(pixel.section['type'], 0)
+    if pixel.kind == 'HuberLoss':  # the paper adds its Huber losses one to one. A large delta gives half the MSE
+        own = number(pixel.arguments.get('delta'), _PAPER_DELTA)
+        slope = delta if own in (_PAPER_DELTA, delta) else min(own, _MSE_GRADIENT / 2)
+    if pixel.arguments.get('reduction') == 'sum':
+        slope *= _values_per_batch(setup, unknown_crop=0) if _is_beside(setup, pixel, loss) else 0
+    return slope * setup.weight_of(pixel)
+
+
+def _is_beside(setup: Setup, pixel: Loss, loss: Loss) -> bool:
+    return _is_on_frames(setup, pixel) or setup.slot_of(pixel.key) == setup.slot_of(loss.key)
 
 
 def find_wrong_balance(setup: Setup) -> Iterator[Problem]:
@@ -68,16 +107,15 @@ def _find_outweighed(setup: Setup, loss: Loss, terms: list[_Term]) -> Iterator[P
         name = 'type'
         message = (
             f'is {kind}, whose gradient is about {_PSNR_GRADIENT} times as large as an L1 gradient, so {effect}. Use '
-            f'type: L1Loss with a loss_weight of 1.{_advice_beside_l1(factor, terms)}'
+            'type: L1Loss with a loss_weight of 1.'
         )
     elif reduction == 'sum':
         name = 'reduction'
-        frozen = sum(each.weight for each in terms if each.kind in _FROZEN_CONTENT_LOSSES and kind == 'HuberLoss')
+        frozen = sum(each.weight for each in weak if each.kind in _FROZEN_CONTENT_LOSSES and kind == 'HuberLoss')
         message = (
             f'is sum, so this loss adds up about {count:,} values with loss_weight {shown}. The losses of the plugin '
             f'are means, so {effect}. Set reduction: mean and a loss_weight of about {frozen / factor or 1:g}.'
         )
-        message += _advice_beside_l1(factor, terms) if kind in _L1_LOSSES else ''
     else:
         name, message = 'loss_weight', f'is {shown}, so {effect}. Give the losses weights of a similar size.'
     yield Problem((*loss.key, name), message, is_harmless=not is_certain, check='outweighed_loss')
@@ -93,18 +131,15 @@ def _find_weak_beside_l1(setup: Setup, loss: Loss, terms: list[_Term]) -> Iterat
     if not is_on_frames and any(each.kind == 'HuberLoss' for each in terms):
         return  # that is the pixel loss, and this one may compare something else, such as optical flow
     count = _values_per_batch(setup) if is_on_frames and loss.arguments.get('reduction') == 'sum' else 1
-    if kind in _L1_LOSSES and (advice := _advice_beside_l1(setup.weight_of(loss) * count, terms)):
-        message = f"is {kind}, which has a far larger gradient than the paper's HuberLoss.{advice}"
-        yield Problem((*loss.key, 'type'), message, is_harmless=True, check='outweighed_loss')
-
-
-def _advice_beside_l1(weight: float, terms: list[_Term]) -> str:
-    """Return how to balance the paper's feature losses with an averaged L1 loss, or '' if they are strong enough."""
     paper = [each for each in terms if each.weight * each.delta > 0]
-    if not paper or (factor := weight / sum(each.weight * each.delta for each in paper)) < _WEAK_RATIO:
-        return ''
-    names = ' and '.join(each.name for each in terms if each in paper or each.kind == 'RelationMatchingLoss')
-    return f" For the paper's balance beside this loss, multiply the weights of {names} by about {factor:.0f}."
+    factor = setup.weight_of(loss) * count / sum(each.weight * each.delta for each in paper) if paper else 0
+    if kind in _L1_LOSSES and factor >= _WEAK_RATIO:
+        weak = (each for each in terms if each in paper or (each.kind in FEATURE_LOSSES and not each.is_derived))
+        message = (
+            f"is {kind}, which has a far larger gradient than the paper's HuberLoss. For the paper's balance beside "
+            f'this loss, multiply the weights of {" and ".join(each.name for each in weak)} by about {factor:.0f}.'
+        )
+        yield Problem((*loss.key, 'type'), message, is_harmless=True, check='outweighed_loss')
 
 
 def _gradient(loss: Loss, term: _Term) -> float:
@@ -118,8 +153,9 @@ def _terms_of(setup: Setup) -> Iterator[_Term]:
     for key, loss in setup.losses.items():
         if loss.kind not in ('', 'CombinedLoss') and loss.arguments.get('reduction') != 'sum':
             weight = setup.weight_of(loss) * _matching_weight(loss.arguments, 'content_weight', 1.0)
+            derived, pixels = derive_feature_weight(setup, loss) or (1, [])
             delta = _delta_of(loss.kind, loss.arguments)
-            yield _Term(f'{dotted(key)} ({loss.cls.__name__})', loss.kind, weight, delta)
+            yield _Term(f'{dotted(key)} ({loss.cls.__name__})', loss.kind, weight * derived, delta, bool(pixels))
     for model, (name, option, default) in _LOSSES_OF_MODELS.items():
         if setup.is_a(model):
             section = found if isinstance(found := setup.train(name), Mapping) else {}
@@ -128,7 +164,7 @@ def _terms_of(setup: Setup) -> Iterator[_Term]:
 
 def _delta_of(kind: str, section: Mapping[str, Any]) -> float:
     has_content_loss = kind in (*_FROZEN_CONTENT_LOSSES, 'DiscriminativeSpaceModel')
-    return number(section.get('delta'), 0.01) if has_content_loss else 0
+    return number(section.get('delta'), _PAPER_DELTA) if has_content_loss else 0
 
 
 def _matching_weight(section: Mapping[str, Any], key: str, default: float) -> float:
@@ -137,15 +173,16 @@ def _matching_weight(section: Mapping[str, Any], key: str, default: float) -> fl
     return weight or (number(section.get('relation_weight')) if key == 'content_weight' else 0)
 
 
-def _values_per_batch(setup: Setup) -> int:
-    """Estimate the number of values in the generator's RGB output on one GPU."""
+def _values_per_batch(setup: Setup, unknown_crop: int = _UNKNOWN_CROP) -> int:
+    """Estimate the number of values in the generator's output on one GPU."""
     opt = setup.opt
     size, batch, frames = (
         value_at(opt, ('datasets', 'train', name)) for name in ('gt_size', 'batch_size_per_gpu', 'num_frame')
     )
     has_clips = opt.get('generator_type') == 'recurrent' or setup.is_a('VideoRecurrentModel')
     num_frames = max(number(frames), 1) if has_clips else 1
-    return int(number(batch) * num_frames * 3 * number(size or opt.get('gt_size'), _UNKNOWN_CROP) ** 2)
+    channels = number(value_at(opt, ('network_g', 'num_out_ch')), 3)
+    return int(number(batch) * num_frames * channels * number(size or opt.get('gt_size'), unknown_crop) ** 2)
 
 
 def _find_wrong_period(setup: Setup, loss: Loss) -> Iterator[Problem]:
