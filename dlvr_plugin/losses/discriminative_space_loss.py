@@ -39,7 +39,8 @@ class DiscriminativeSpaceLoss(MatchingLoss):
     With it, an assigned T gets a new optimizer, and ``net_t.requires_grad_(False)`` turns the loss into a frozen one.
 
     Args:
-        loss_weight: Weight of the loss.
+        loss_weight: Weight of the loss. Use 1 with ``HuberLoss``, and 100 with an averaged L1 loss. In an option file,
+            the default follows the pixel loss.
         path: A model name, a checkpoint of T (``net_t_*.pth``), or the saved state of a run with ``train_t``. None
             selects the model ``bundled_t``, which was trained for 4x super-resolution.
         param_key: Key of the weights in the checkpoint, or None if the file is a plain state dict.

@@ -18,7 +18,8 @@ class RelationMatchingLoss(MatchingLoss):
     """The paper's relation loss with a frozen loss network T, for any loss option.
 
     Args:
-        loss_weight: Weight of the loss.
+        loss_weight: Weight of the loss. Use 1 with ``HuberLoss``, and 100 with an averaged L1 loss. In an option file,
+            the default follows the pixel loss.
         path: A model name or a checkpoint of T (``net_t_*.pth``), or None for the model ``bundled_t``.
         param_key: Key of the weights in the checkpoint, or None if the file is a plain state dict.
         random_shift: Number of rows and columns to crop from T's input at a random offset, which prevents a grid; 0
