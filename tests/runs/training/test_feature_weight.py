@@ -5,19 +5,19 @@
 import pytest
 import torch
 from basicsr.losses.basic_loss import L1Loss
+from basicsr.models import build_model
 from basicsr.utils.registry import LOSS_REGISTRY
 
 from dlvr_plugin.basicsr_integration.patches.loss_warnings import check_options_of
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.losses import DiscriminativeSpaceLoss
 from tests.basicsr_integration.conftest import entry_point, pipeline  # noqa: F401
-from tests.basicsr_integration.stock_runs import weights_in
+from tests.basicsr_integration.stock_runs import image_options, weights_in
 from tests.helpers import write_options
 from tests.runs.training.runs import assert_equal, go_back_to
-from tests.runs.training.test_automatic_settings import HUBER, build, combined, opt, resume  # noqa: F401
 
 FEATURES, L1, MSE = {'type': 'DiscriminativeSpaceLoss'}, {'type': 'L1Loss'}, {'type': 'MSELoss'}
-SUM = {'reduction': 'sum'}
+HUBER, SUM = {'type': 'HuberLoss'}, {'reduction': 'sum'}
 COUNT = 2 * 3 * 32 * 32  # values per batch
 KEY = 'train.perceptual_opt.loss_weight'
 
@@ -26,6 +26,29 @@ KEY = 'train.perceptual_opt.loss_weight'
 def custom_losses(monkeypatch):
     for name, base in (('OwnPixels', L1Loss), ('OwnFeatures', DiscriminativeSpaceLoss)):
         monkeypatch.setitem(LOSS_REGISTRY._obj_map, name, type(name, (base,), {}))
+
+
+@pytest.fixture
+def opt(tmp_path):
+    opt = image_options(tmp_path)
+    del opt['val'], opt['datasets']['val']
+    return opt
+
+
+def build(opt, **train):
+    return build_model({**opt, 'is_train': True, 'dist': False, 'train': {**opt['train'], **train}})
+
+
+def combined(*losses, **options):
+    return {'type': 'CombinedLoss', 'losses': list(losses), **options}
+
+
+def resume(opt, model, root, **entries):
+    """Make the options resume from a state of the model, in which ``entries`` are replaced."""
+    model.opt['path']['training_states'] = str(root)
+    model.save_training_state(0, 1)
+    torch.save(torch.load(root / '1.state') | entries, root / '1.state')
+    opt['path']['resume_state'] = str(root / '1.state')
 
 
 def weight_in(model):
@@ -121,9 +144,7 @@ def test_stock_model_logs_an_unknown_pixel_loss_only_if_it_has_one(opt, host_log
 )
 def test_run_of_an_earlier_release_keeps_its_weight(opt, tmp_path, before, has_options, weight):
     opt['train'].update(pixel_opt=L1, perceptual_opt=before)
-    resume(opt, build(opt), tmp_path, is_old=True)
-    if has_options:
-        torch.save(torch.load(tmp_path / '1.state') | {'options': opt}, tmp_path / '1.state')
+    resume(opt, build(opt), tmp_path, automatic_settings={}, options=opt if has_options else None)
     after = {'type': (before or FEATURES)['type']}
     model = build(opt, perceptual_opt=after)
     assert weight_in(model) == weight
