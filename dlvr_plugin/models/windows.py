@@ -194,7 +194,8 @@ def _as_clips(gt: Tensor, restored: Tensor) -> Tensor | None:
 
 
 def _is_same_memory(one: Tensor, other: Tensor) -> bool:
-    return one.data_ptr() == other.data_ptr() and one.shape == other.shape and one.stride() == other.stride()
+    same_strides = one.squeeze().stride() == other.squeeze().stride()  # an axis of size 1 can have any stride
+    return one.data_ptr() == other.data_ptr() and one.shape == other.shape and same_strides
 
 
 def _follow_samples(window: Window, frames: Tensor, lq: Tensor) -> Window:

@@ -140,3 +140,14 @@ def test_missing_sample_keys_are_reported():
         model.feed_data({'gt': torch.rand(2, 3, 32, 32), 'kernel1': torch.rand(2, 21, 21)})
     with pytest.raises(InvalidValueError, match='missing gt'):
         model.feed_data({'lq': torch.rand(2, 3, 16, 16)})
+
+
+@pytest.mark.parametrize('batch', [1, 2])
+@pytest.mark.parametrize('generator_type', ['sliding_window', 'recurrent'])
+def test_unchanged_ground_truth_is_recognized_at_any_batch_size(batch, generator_type):
+    gt, lq = torch.rand(batch, 3, 3, 8, 8), torch.rand(batch, 3, 3, 4, 4)
+    window = windows_of(gt, lq, generator_type)
+    assert follow(window, window.gt, lq) is window
+    assert torch.equal(follow(window, window.gt.transpose(-2, -1), lq.transpose(-2, -1)).gt_window, gt.mT)
+    with pytest.raises(InvalidValueError, match='gt in place'):
+        follow(window, window.gt.mul_(2), lq)
