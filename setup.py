@@ -17,6 +17,8 @@ REQUIREMENTS = [
     'basicsr>=1.4.2',  # the release that the patches target; pip keeps an installed fork with a higher version
     'colorama>=0.4.6; sys_platform == "win32"',
     'filelock>=3.30',  # preserve_lock_file, and locks that a fork does not inherit
+    # Earlier versions empty an existing lock file. Python 3.10 has only those, so FolderLock writes the content back.
+    'filelock>=4.2.1; python_version >= "3.11"',
     'lmdb>=3',  # lmdb.verify
     'lpips==0.1.4',  # pinned, so that results are comparable
     'matplotlib>=3.10',  # Artist.get_figure(root=...), interpolation 'auto'

@@ -123,6 +123,15 @@ def test_requirements_list_expected_packages_and_versions(arguments):
     }
 
 
+@pytest.mark.parametrize(('python', 'oldest'), [('3.10', '4.1.0'), ('3.11', '4.2.1')])
+def test_filelock_that_keeps_existing_files_is_required_where_it_exists(arguments, python, oldest):
+    versions = ['4.1.0', '4.2.0', '4.2.1']  # 4.1.0 is the last release for Python 3.10
+    for each in map(Requirement, arguments['install_requires']):
+        if each.name == 'filelock' and (not each.marker or each.marker.evaluate({'python_version': python})):
+            versions = list(each.specifier.filter(versions))
+    assert versions[0] == oldest
+
+
 def test_ci_workflow_creates_venv_with_matrix_python_version():
     steps = yaml.safe_load((REPOSITORY / '.github/workflows/test.yml').read_text())['jobs']['test']['steps']
     commands = '\n'.join(step.get('run', '') for step in steps)

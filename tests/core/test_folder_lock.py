@@ -166,3 +166,22 @@ def test_file_of_another_program_that_resembles_a_lock_is_kept(tmp_path):
     with FolderLock(file, tmp_path):
         pass
     assert file.read_bytes() == b'worker 12 on host\n'
+
+
+@pytest.mark.posix('flock')
+@pytest.mark.parametrize(
+    ('content', 'is_kept'), [(b'state of another program\n', True), (b'\0process 12 on node, since 2026\n', False)]
+)
+def test_file_of_another_program_survives_a_filelock_that_empties_it(tmp_path, monkeypatch, content, is_kept):
+    """Versions before 4.2.1 do so, and Python 3.10 has no later one."""
+
+    def acquire_and_empty(lock):
+        acquire(lock)
+        os.truncate(lock.lock_file, 0)
+
+    acquire = folder_lock.FileLock.acquire
+    monkeypatch.setattr(folder_lock.FileLock, 'acquire', acquire_and_empty)
+    (file := lock_inside(tmp_path)).write_bytes(content)
+    with FolderLock(file, tmp_path):
+        assert (file.read_bytes() == content) == is_kept
+    assert [path.read_bytes() for path in tmp_path.iterdir()] == [content] * is_kept

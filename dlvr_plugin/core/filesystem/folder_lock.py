@@ -15,8 +15,9 @@ from pathlib import Path
 from filelock import FileLock, Timeout
 
 from dlvr_plugin.core.basicsr_api import get_logger
-from dlvr_plugin.core.errors import InUseError
+from dlvr_plugin.core.errors import DataError, InUseError
 from dlvr_plugin.core.filesystem.files import make_folder, remove_made
+from dlvr_plugin.core.filesystem.regular_files import read_regular
 from dlvr_plugin.core.filesystem.removal import remove_own
 from dlvr_plugin.core.platforms import IS_WINDOWS
 
@@ -80,6 +81,9 @@ class FolderLock:
 
     def acquire(self) -> None:
         """Acquire the lock, or raise InUseError if another process holds it."""
+        before = b''
+        with suppress(DataError):
+            before = read_regular(self.file)
         try:
             self._lock_file(_RETRIES)
         except Timeout:
@@ -93,7 +97,10 @@ class FolderLock:
             )
         self._holder = f'{os.getpid()} on {socket.gethostname()}, since {time.strftime("%Y-%m-%d %H:%M:%S")}'
         with suppress(OSError), self.file.open('r+b') as file:  # the lock also works without the name
-            if not self.file.stat().st_size or _read_holder(self.file):  # otherwise, the file is another program's
+            is_empty = not self.file.stat().st_size
+            if is_empty and before and not _HOLDER.fullmatch(before, _START):  # filelock before 4.2.1 has emptied it
+                file.write(before)
+            elif is_empty or _read_holder(self.file):  # otherwise, the file is another program's
                 file.seek(_START)
                 file.write(f'process {self._holder}\n'.encode())
                 file.truncate()
