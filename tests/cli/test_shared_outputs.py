@@ -9,13 +9,13 @@ import pytest
 
 from dlvr_plugin.cli import figure_frames
 from dlvr_plugin.tools.report.curve_figures import find_tags
+from dlvr_plugin.tools.scoring.evaluation_file import read_evaluation
 from tests.command_line import dlvr
 from tests.conftest import make_clip
 from tests.helpers import make_lq, save_backbone
 from tests.tools.sweep.made_sweeps import make_sweep
 
 SECRET = 'ann_of_acme'
-PRIVATE = ('metrics.json',)  # the commands need its paths to find the frames again
 
 
 @pytest.fixture
@@ -32,9 +32,10 @@ def test_no_shared_output_contains_a_local_folder(home):
     weights = save_backbone(home / 'alexnet.pth')
     common = f'evaluate --gt {home}/gt --metrics psnr lpips --lpips-weights {weights} --skip-frames 0 --jobs 1'
     assert dlvr(f'{common} --input {home}/lq --results ours={home}/ours other={home}/other --out out/scores') == 0
-    content = json.loads(Path('out/scores/metrics.json').read_text())
+    assert SECRET not in Path('out/scores/metrics.json').read_text()
+    content = read_evaluation('out/scores')
     assert content['protocol']['lpips_weights'].startswith('alexnet.pth (SHA-256')
-    # Stored evaluations have paths in their protocol.
+    # The evaluations of earlier releases have absolute paths, also in their protocol.
     content['protocol'] |= {'lpips_weights': f'{weights} (SHA-256 0)', 'cut_videos': f'{home}/a.mp4 is truncated'}
     Path('out/scores/metrics.json').write_text(json.dumps(content))
     sweep = make_sweep(home, ['x', 'y'], seeds=[0])
@@ -57,9 +58,24 @@ def test_no_shared_output_contains_a_local_folder(home):
         assert dlvr(f'{command} --out {home}/out/{index}') == 0
     assert dlvr(f'survey make {scores} --pairs ours:other --participants 1 --out {home}/out/study') == 0
     assert dlvr(f'survey table {home}/out/study') == 0
-    files = [path for path in Path('out').rglob('*') if path.is_file() and path.name not in PRIVATE]
+    Path('out/scores/metrics.json').unlink()
+    files = [path for path in Path('out').rglob('*') if path.is_file()]
     assert {'.md', '.tex', '.csv', '.html', '.pdf', '.png', '.txt'} <= {path.suffix for path in files}
     assert [path for path in files if SECRET.encode() in path.read_bytes().replace(b'\\_', b'_')] == []
+
+
+def test_evaluation_has_relative_paths_and_moves_with_its_frames(home, monkeypatch):
+    sources = f'--gt {home}/gt --input lq --bicubic --results ours=ours'
+    assert dlvr(f'evaluate {sources} --metrics psnr --skip-frames 0 --out out/scores --jobs 1') == 0
+    assert [path for path in Path('out').rglob('*') if path.is_file() and SECRET.encode() in path.read_bytes()] == []
+    assert json.loads(Path('out/scores/metrics.json').read_text())['gt_root'] == '../../gt'
+    monkeypatch.chdir(home.parent)
+    moved = home.rename(home.with_name('moved'))
+    for source in ('moved/out/scores', 'moved/out/scores/metrics.json'):
+        found = read_evaluation(source)
+        roots = found['gt_root'], found['input']['root'], found['methods']['ours']['root']
+        assert roots == tuple(str(moved / name) for name in ('gt', 'lq', 'ours'))
+    assert dlvr('report moved/out/scores') == 0
 
 
 @pytest.mark.parametrize(('flag', 'first'), [('--bicubic', 'bicubic'), ('', 'Input (bicubic)')])

@@ -21,7 +21,7 @@ from dlvr_plugin.tools.report.table_formats import (
     mark_ranks,
     render,
 )
-from dlvr_plugin.tools.scoring.evaluation_file import FILE_NAME, Evaluation, read_evaluation
+from dlvr_plugin.tools.scoring.evaluation_file import FILE_NAME, Evaluation, read_evaluation, with_relative_paths
 from dlvr_plugin.tools.scoring.intervals import estimate_method
 
 
@@ -124,7 +124,8 @@ def write_evaluation(folder: Path, evaluation: Evaluation) -> None:
         FileExistsError: If an existing output file was not created by dlvr or has been edited.
         OSError: If a file cannot be written.
     """
-    contents = {folder / name: form(evaluation).encode() for name, form in _FORMATS.items()}
+    stored = with_relative_paths(evaluation, folder)
+    contents = {folder / name: form(stored).encode() for name, form in _FORMATS.items()}
     write_outputs(contents, keep_aside=_is_unlisted(folder))
 
 

@@ -1,9 +1,11 @@
 """The ``metrics.json`` format with the results and the protocol of an evaluation, and its method names."""
 
+import copy
 import functools
 import math
+import os
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, cast
 
@@ -12,6 +14,7 @@ from typing_extensions import NotRequired, TypedDict  # pydantic only supports t
 from dlvr_plugin.core.declarations import Length, Range
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.regular_files import read_json
+from dlvr_plugin.core.platforms import relative_path
 from dlvr_plugin.core.typed_values import describe
 from dlvr_plugin.data.video.reading import VideoReading
 from dlvr_plugin.metrics.spec import Direction
@@ -169,7 +172,7 @@ class Evaluation(TypedDict):
     """Schema of the ``metrics.json`` results file.
 
     Restoration methods, metrics and clips are stored in the order requested by the user. The ``gt_root`` key and the
-    ground-truth hashes are omitted if no ground truth was used.
+    ground-truth hashes are omitted if no ground truth was used. Paths are absolute in memory, and relative in the file.
     """
 
     format: int
@@ -209,6 +212,18 @@ def without_folders(protocol: dict[str, Any]) -> dict[str, Any]:
     return reduced
 
 
+def with_relative_paths(evaluation: Evaluation, folder: Path) -> Evaluation:
+    """Return a copy to store in ``folder``, with paths relative to it, because the file may be shared."""
+    return _change_roots(copy.deepcopy(evaluation), lambda root: relative_path(Path(root), folder))
+
+
+def _change_roots(content: Any, change: Callable[[str], str]) -> Evaluation:
+    for entry in (content, content.get('input', {}), *content['methods'].values()):
+        if (key := 'gt_root' if entry is content else 'root') in entry:
+            entry[key] = change(entry[key])
+    return cast(Evaluation, content)
+
+
 def read_evaluation(folder: str | Path) -> Evaluation:
     """Read the ``metrics.json`` file from an output folder of ``dlvr evaluate --out``.
 
@@ -238,7 +253,7 @@ def read_evaluation(folder: str | Path) -> Evaluation:
             entry['mean'] = {name: math.nan if mean is None else mean for name, mean in entry['mean'].items()}
     upgrade_evaluation(content)
     content['protocol'] = without_folders(content['protocol'])
-    return cast(Evaluation, content)
+    return _change_roots(content, lambda root: os.path.normpath(path.resolve().parent / root))
 
 
 def check_evaluation(content: Any) -> None:

@@ -22,7 +22,7 @@ from dlvr_plugin.metrics.spec import MetricNetwork
 from dlvr_plugin.runs.evaluation.json_text import format_json
 from dlvr_plugin.runs.evaluation.protocol import Protocol
 from dlvr_plugin.tools.scoring.compared_clips import ComparedClips, pair_clips
-from dlvr_plugin.tools.scoring.evaluation_file import Evaluation
+from dlvr_plugin.tools.scoring.evaluation_file import Evaluation, read_evaluation, with_relative_paths
 from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
 from dlvr_plugin.tools.sweep.check_plan import load_network
 from dlvr_plugin.tools.sweep.run_state import (
@@ -66,7 +66,8 @@ def measure_run(sweep: Sweep, name: str, restore: Callable[[Path], object]) -> N
             if iteration is not None and iteration == iterations[-1] and _is_copy_of_final(sweep, run, iteration):
                 target = sweep.metrics_file(run, iteration)
                 mark_stage(sweep, case, run, iteration, 'restoring')  # records the current inputs
-                write_atomic(target, sweep.metrics_file(run).read_bytes())
+                final = with_relative_paths(read_evaluation(sweep.metrics_file(run)), target.parent)
+                write_atomic(target, format_json(final).encode())
                 mark_stage(sweep, case, run, iteration, 'measured')
             else:
                 _restore(sweep, case, run, iteration, restore)
@@ -105,7 +106,7 @@ def _measure(sweep: Sweep, case: Case, run: Run, iteration: int | None) -> None:
             raise DataError(  # the statistics of a sweep compare the runs clip by clip
                 f'{run.name}: {undefined[0]} is NaN for every frame of clip {clip}. Exclude the clip or the metric.'
             )
-    write_atomic(target, format_json(evaluation).encode())
+    write_atomic(target, format_json(with_relative_paths(evaluation, target.parent)).encode())
     mark_stage(sweep, case, run, iteration, 'measured')
     means = evaluation['methods'][case.name]['mean']
     labels = {name: each['label'] for name, each in evaluation['metrics'].items()}

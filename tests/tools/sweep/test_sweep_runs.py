@@ -17,6 +17,7 @@ import pytest
 
 from dlvr_plugin import train
 from dlvr_plugin.cli.main import main
+from dlvr_plugin.tools.scoring.evaluation_file import read_evaluation
 from dlvr_plugin.tools.sweep import scheduler
 from dlvr_plugin.tools.sweep.sweep_folder import read_sweep
 from tests.conftest import make_clip
@@ -165,6 +166,9 @@ def test_all_checkpoints_are_evaluated_and_the_final_one_only_once(clips, undist
     means = [json.loads(file.read_text())['methods']['Ours']['mean'] for file in files]
     assert len({mean['psnr'] for mean in means}) == 3
     assert means[-1] == values_in(undisturbed)['tiny_Ours_seed0'][1]
+    final = folder / 'measured/tiny_Ours_seed0/metrics.json'
+    assert read_evaluation(files[-1]) == read_evaluation(final)  # the copy is in another folder
+    assert not any(Path(json.loads(file.read_text())['gt_root']).is_absolute() for file in (*files, final))
     restored = sorted(path.stem for path in folder.glob('options/test/tiny_Ours*'))
     assert restored == ['tiny_Ours_seed0', 'tiny_Ours_seed0_2', 'tiny_Ours_seed0_4']
     # The stored final scores do not apply to an earlier checkpoint that a user copies over the final one.
