@@ -91,6 +91,7 @@ INPUTS = {
     'color key': lambda: frames(Image.fromarray(RGB), transparency=(255, 0, 0)),
     'gray key': lambda: frames(Image.fromarray(RGB[..., 0]), transparency=255),
     'gray TIFF': lambda: frames(Image.fromarray(RGBA[..., ::3]), 'tif'),
+    'TIFF': lambda: frames(Image.fromarray(RGBA), 'tif'),
     'WebP': lambda: frames(Image.fromarray(RGBA), 'webp', lossless=True, exact=True),
     'RGBA video': lambda: video('a.mov', '-c:v', 'qtrle'),
     'ProRes 4444': lambda: video('a.mov', '-c:v', 'prores_ks', '-pix_fmt', 'yuva444p10le'),
@@ -125,10 +126,10 @@ def test_hidden_pixels_reach_no_output(kind, output):
         assert np.abs(image[:, HIDDEN - SIDE + 3 :].astype(int) - GRAY).max() <= 4  # chroma is interpolated
 
 
-def frame_folder(images):
+def frame_folder(images, suffix='png'):
     Path('in/a').mkdir()
     for index, image in enumerate(images):
-        Image.fromarray(image).save(f'in/a/{index}.png')
+        Image.fromarray(image).save(f'in/a/{index}.{suffix}')
     return 'in/a'
 
 
@@ -137,11 +138,12 @@ WITH_ALPHA = {
     'MKV': lambda images: video('a.mkv', '-c:v', 'ffv1', images=images),
     'AVI': lambda images: video('a.avi', '-c:v', 'huffyuv', images=images),
     'PNG': frame_folder,
+    'TIFF': lambda images: frame_folder(images, 'tif'),
 }
 
 
 @pytest.mark.parametrize('output', ['frames', 'preview', 'dataset'])
-@pytest.mark.parametrize('kind', ['MOV', 'MKV', 'PNG'])
+@pytest.mark.parametrize('kind', ['MOV', 'MKV', 'PNG', 'TIFF'])
 def test_fully_transparent_input_is_rejected(kind, output, host_log):
     assert dlvr(OUTPUTS[output][0].format(WITH_ALPHA[kind]([PADDED] * 2))) == 1
     assert 'is fully transparent' in host_log[-1]

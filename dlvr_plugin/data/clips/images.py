@@ -4,7 +4,7 @@ import io
 import struct
 import zlib
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import lru_cache
 from pathlib import Path
 from typing import Any, BinaryIO, Literal, NamedTuple
@@ -32,6 +32,7 @@ _EXIF_MARKS = (b'Exif', b'eXIf', b'EXIF')  # in JPEG, PNG and WebP; OpenCV ignor
 _MOST_PIXELS = 2**28  # 16384x16384, eight times the size of an 8K frame
 _PNG_ALPHA = b'\4', b'\6'  # the PNG color types with an alpha channel
 _TIFF_SIZE, _TIFF_BITS = (256, 257), 258  # the TIFF tags for width and height, and for bits per channel
+_TIFF_ALPHA, _PREMULTIPLIED, _STRAIGHT = 338, (1,), (2,)  # the ExtraSamples tag, and its values for an alpha channel
 _ORIENTATION, _TURNED = 0x0112, range(5, 9)  # the EXIF tag, and its values that swap height and width
 _LONGEST_END = 2**16 + 2**12  # the bytes at the end of a PNG that are searched: EXIF data and some text
 _GAP, _PAPER, _INK = 6, 255, (40, 40, 40)
@@ -90,9 +91,11 @@ def decode_frame(
     if image.dtype not in (np.uint8, np.uint16):
         raise DataError(f'{source} must have 8-bit or 16-bit integer pixels, got {image.dtype}.')
     if image.ndim == 2 or _has_alpha(image):
-        if _is_transparent(image, content):
+        if is_transparent := _is_transparent(image, content):
             on_loss('has an alpha channel with transparent pixels')
-        if image.ndim == 3 and _has_exif(content):
+        if is_transparent and content.startswith((b'II', b'MM')):  # TIFF
+            image = _straight_colors(image, content)
+        elif image.ndim == 3 and _has_exif(content):
             image = decode_image(content, source, flag='any_depth')
         else:
             image = cv2.cvtColor(image, cv2.COLOR_GRAY2BGR if image.ndim == 2 else cv2.COLOR_BGRA2BGR)
@@ -100,6 +103,18 @@ def decode_frame(
         on_loss(f'has {8 * image.itemsize} bits per channel')
         image = ((image.astype(np.uint32) + 128) // 257).astype(np.uint8)
     return image
+
+
+def _straight_colors(image: np.ndarray, content: bytes) -> np.ndarray:
+    """Return the BGR colors of a TIFF file that OpenCV has decoded as ``image``, without multiplication by alpha."""
+    with suppress(DataError), _open_header(io.BytesIO(content), '') as tiff:  # else, the image counts as opaque
+        assert isinstance(tiff, TiffImageFile)
+        kind, colors = tiff.tag_v2.get(_TIFF_ALPHA, ())[:1], np.asarray(tiff.convert('RGB'))
+        if kind == _STRAIGHT and image.dtype == np.uint8:  # OpenCV has premultiplied these, which loses precision
+            return cv2.cvtColor(colors, cv2.COLOR_RGB2BGR)
+        if kind == _PREMULTIPLIED:  # Pillow has only 8 bits
+            image = cv2.divide(image, image[..., [3] * 4], scale=np.iinfo(image.dtype).max)
+    return cv2.cvtColor(image, cv2.COLOR_BGRA2BGR)
 
 
 def _may_be_transparent(content: bytes) -> bool:

@@ -8,7 +8,7 @@ import numpy as np
 from PIL import Image, ImageOps
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.data.clips.images import decode_image
+from dlvr_plugin.data.clips.images import decode_frame, decode_image
 
 
 def read_opacity(content: bytes | memoryview, source: str) -> np.ndarray | None:
@@ -35,7 +35,7 @@ def check_visible(contents: Iterable[bytes | memoryview], source: str) -> None:
     for content in contents:
         if (opacity := read_opacity(content, source)) is None or opacity.any():
             return
-        has_picture |= bool(np.ptp(decode_image(content, source)))  # a blank sprite is all black or all white
+        has_picture |= bool(np.ptp(decode_frame(content, source, on_loss=lambda _: None)))  # not a blank sprite
     if has_picture:
         raise DataError(
             f'{source} is fully transparent: its alpha channel is zero everywhere. If that channel is only padding, '

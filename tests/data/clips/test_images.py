@@ -7,6 +7,7 @@ import zlib
 import cv2
 import numpy as np
 import pytest
+import tifffile
 from PIL import Image, ImageOps
 
 from dlvr_plugin.core.errors import DataError
@@ -150,6 +151,22 @@ def test_lossy_rgb_conversion_is_detected(content, num_bits, is_clear):
     (loss,) = losses
     assert ('alpha channel' if is_clear else '16 bits') in loss
     assert read_channels(io.BytesIO(content), 'a frame') == (num_bits, is_clear)
+
+
+@pytest.mark.parametrize('orientation', [1, 6])
+@pytest.mark.parametrize('kind', ['unassalpha', 'assocalpha'])
+@pytest.mark.parametrize('dtype', [np.uint8, np.uint16])
+def test_tiff_colors_are_not_multiplied_by_alpha(dtype, kind, orientation):
+    most = np.iinfo(dtype).max
+    colors = np.random.default_rng(0).integers(0, most + 1, (4, 6, 3))
+    alpha = np.broadcast_to(np.array([0, 1, 51, 128, 254, 255])[:, None] * (most // 255), (4, 6, 1))
+    stored = np.rint(colors * alpha / most) if kind == 'assocalpha' else colors
+    tags = {'extrasamples': [kind], 'extratags': [(274, 'H', 1, orientation)], 'description': 'Exif'}
+    tifffile.imwrite(file := io.BytesIO(), np.dstack([stored, alpha]).astype(dtype), photometric='rgb', **tags)
+    found = decode_frame(file.getvalue(), 'a frame', num_bits=16, on_loss=str)
+    assert found.dtype == dtype
+    error = np.abs(np.rot90(found, int(orientation == 6))[..., ::-1] - colors)
+    assert (error * alpha / most <= 1).all() if kind == 'assocalpha' else not error.any()  # such a file is rounded
 
 
 def test_floating_point_frame_is_rejected():
