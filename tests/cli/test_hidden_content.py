@@ -177,6 +177,27 @@ def test_image_keeps_its_depth_and_alpha_and_ignores_the_hidden_colors(dtype):
     assert first[0, [0, 2 * SIDE, -1], 3].tolist() == [0, 255 * unit, 51 * unit]
 
 
+@pytest.mark.parametrize('out', ['out.mkv', 'out.mp4', 'out.mov'])
+@pytest.mark.parametrize('source', ['a.mkv', 'a.mp4', 'a.mov'])
+def test_location_of_a_recording_is_not_copied(source, out):
+    place = '+12.3456+065.4321/'
+    names = ('location', 'location-eng', 'com.apple.quicktime.location.ISO6709', 'GPSCoordinates')
+    tags = [word for name in names for flag in ('-metadata', '-metadata:s') for word in (flag, f'{name}={place}')]
+    own_names = ('-movflags', 'use_metadata_tags') * (source == 'a.mov')  # as an iPhone writes them
+    plain = video('plain.mp4', *X264)
+    ffmpeg('-i', plain, '-f', 'lavfi', '-i', 'sine=d=0.1', *tags, '-metadata', 'title=Holiday', *own_names, source)
+
+    def tags_of(path):
+        with av.open(path) as file:
+            return ' '.join(text for each in (file, *file.streams) for text in each.metadata.values())
+
+    assert '12.345' in tags_of(source)
+    assert dlvr(f'restore {source} --model net_g.pth -o {out}') == 0
+    assert 'Holiday' in tags_of(out)
+    assert '12.345' not in tags_of(out)
+    assert b'12.345' not in Path(out).read_bytes()
+
+
 @pytest.mark.parametrize('out', ['out.mkv', 'out.mp4'])
 def test_audio_that_an_edit_list_hides_is_not_copied(out):
     write_video(Path('long.mp4'), (30,))

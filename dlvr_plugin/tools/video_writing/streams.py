@@ -1,6 +1,7 @@
 """Copies or re-encodes audio, subtitle and other source streams into the restored video file."""
 
-from collections.abc import Iterable, Iterator
+import re
+from collections.abc import Iterable, Iterator, Mapping
 from fractions import Fraction
 from typing import Literal
 
@@ -153,6 +154,7 @@ _KIND_BY_TYPE: dict[str, Kind] = {
 }  # fmt: skip
 # These tags describe the source file. The muxer writes new values for them.
 _CONTAINER_TAGS = ('major_brand', 'minor_version', 'compatible_brands', 'encoder', 'creation_time')
+_LOCATION_TAG = re.compile('location|gps|latitude|longitude|altitude|xyz', re.IGNORECASE)  # the names vary by camera
 _LEAST_SECONDS = Fraction(1, 1000)  # the spacing for packets whose timestamps would otherwise not increase
 
 
@@ -254,12 +256,17 @@ def _picture_file(source: InputContainer, stream: Stream) -> tuple[str, str, byt
     return name, stream.metadata.get('mimetype') or f'image/{kind}', content
 
 
+def _shareable_tags(tags: Mapping[str, str], without: tuple[str, ...]) -> dict[str, str]:
+    """Return the metadata tags except the recording's location and those whose lowercase name is in ``without``."""
+    return {key: text for key, text in tags.items() if key.lower() not in without and not _LOCATION_TAG.search(key)}
+
+
 def copy_stream_facts(source: Stream, copy: Stream) -> None:
     """Copy the disposition of a stream and its metadata tags, such as language and title."""
-    copy.metadata.update({key: text for key, text in source.metadata.items() if key.lower() not in _CONTAINER_TAGS})
+    copy.metadata.update(_shareable_tags(source.metadata, _CONTAINER_TAGS))
     copy.disposition = source.disposition
 
 
 def copy_metadata(source: InputContainer, target: OutputContainer) -> None:
-    """Copy the container-level metadata tags, except those that describe the container format and the encoder."""
-    target.metadata.update({key: text for key, text in source.metadata.items() if key not in _CONTAINER_TAGS[:4]})
+    """Copy the container-level metadata tags, except those that describe the location, the format and the encoder."""
+    target.metadata.update(_shareable_tags(source.metadata, _CONTAINER_TAGS[:4]))
