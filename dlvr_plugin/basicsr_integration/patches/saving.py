@@ -5,10 +5,11 @@ import re
 from pathlib import Path
 from typing import Any
 
+import torch
 from basicsr.models.base_model import BaseModel
 from basicsr.utils import get_root_logger
 from basicsr.utils.dist_util import master_only
-from torch import nn
+from torch import Tensor, nn
 
 from dlvr_plugin.archs.basicvsrpp import match_alignment
 from dlvr_plugin.basicsr_integration.patch import Patch, patches
@@ -17,6 +18,7 @@ from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.wrappers import Function
 from dlvr_plugin.options.rejection import reject
 from dlvr_plugin.runs.checks.loaded_tensors import record_load
+from dlvr_plugin.runs.training.precision import convert_tensors
 from dlvr_plugin.weights.checkpoint import (
     DESCRIPTION,
     check_weights,
@@ -30,6 +32,11 @@ from dlvr_plugin.weights.checkpoint import (
 from dlvr_plugin.weights.foreign_names import PARAM_KEYS, with_basicsr_names
 from dlvr_plugin.weights.model_zoo import advise_on_missing, is_model_name
 from dlvr_plugin.weights.training_state import best_metrics_of
+
+
+def _in_default_format(tensor: Tensor) -> Tensor:
+    """Undo ``train.channels_last``, because tools such as safetensors accept only contiguous tensors."""
+    return tensor.contiguous() if tensor.dim() == 4 and tensor.layout == torch.strided else tensor
 
 
 @master_only
@@ -48,7 +55,8 @@ def save_network(
     keys = param_key if isinstance(param_key, list) else [param_key]
     content: dict[str, Any] = {
         key: {
-            name.removeprefix('module.'): value.cpu() for name, value in self.get_bare_model(each).state_dict().items()
+            name.removeprefix('module.'): _in_default_format(value.cpu())
+            for name, value in self.get_bare_model(each).state_dict().items()
         }
         for key, each in zip(keys, nets, strict=True)
     }
@@ -78,6 +86,8 @@ def save_training_state(self: BaseModel, epoch: int, current_iter: int) -> None:
         **getattr(self, 'run_state', dict)(),
         **additions_to_state(self),
     }
+    if hasattr(self, 'run_state'):  # the safeguards restore the format of the moments, whereas other loops do not
+        state['optimizers'] = convert_tensors(state['optimizers'], _in_default_format)
     write_checkpoint(Path(self.opt['path']['training_states']) / f'{current_iter}.state', state)
 
 

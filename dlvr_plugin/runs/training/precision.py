@@ -109,12 +109,12 @@ def _scale_gradient(value: Tensor, factor: Tensor) -> Tensor:
     return _ScaleGradient.apply(value, factor) if value.requires_grad else value
 
 
-def _convert_tensors(value: Any, convert: Callable[[Tensor], Tensor]) -> Any:
+def convert_tensors(value: Any, convert: Callable[[Tensor], Tensor]) -> Any:
     """Convert nested tensors. A container keeps its class, and also its identity if none of its tensors changes."""
     if not isinstance(value, (dict, list, tuple)):
         return convert(value) if isinstance(value, Tensor) else value
     items = value.items() if isinstance(value, dict) else enumerate(value)
-    changed = {key: new for key, old in items if (new := _convert_tensors(old, convert)) is not old}
+    changed = {key: new for key, old in items if (new := convert_tensors(old, convert)) is not old}
     if not changed:
         return value
     if isinstance(value, tuple):
@@ -187,14 +187,14 @@ class Precision:
                 return plain_forward(*inputs, **options)
             if scaler is not None:
                 scale = scaler.scale(torch.ones((), device=self._device))
-                inputs, options = _convert_tensors((inputs, options), partial(_scale_gradient, factor=1 / scale))
+                inputs, options = convert_tensors((inputs, options), partial(_scale_gradient, factor=1 / scale))
             with torch.autocast(self._device_type, dtype=self._dtype, enabled=self._dtype is not None):
                 output = forward(*inputs, **options)
             if self._dtype is not None:
-                output = _convert_tensors(
+                output = convert_tensors(
                     output, lambda value: value.float() if value.dtype in _DTYPES.values() else value
                 )
-            return output if scaler is None else _convert_tensors(output, partial(_scale_gradient, factor=scale))
+            return output if scaler is None else convert_tensors(output, partial(_scale_gradient, factor=scale))
 
         net.forward = wrap(net.forward, run)  # type: ignore[method-assign]
 

@@ -12,6 +12,7 @@ from basicsr.utils.registry import ARCH_REGISTRY
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.data.clips.clip_store import read_meta_info
 from dlvr_plugin.losses import DiscriminativeSpaceLoss
+from dlvr_plugin.ops.nested_tensors import for_each_tensor
 from dlvr_plugin.runs.training.loaders import DataOrder
 from tests.helpers import write_options
 from tests.runs.training.runs import assert_equal, everything, finish, start_together
@@ -118,7 +119,16 @@ def test_resuming_with_different_memory_format_preserves_optimizer_state(opt, fi
         opt['train'].update(total_iter=total_iter, channels_last=channels_last)
         assert train(opt, '--auto_resume') == 0
     weights = [torch.load(f'experiments/{name}/models/net_g_6.pth')['params'] for name in ('pairs', 'plain')]
-    torch.testing.assert_close(*weights, rtol=0, atol=1e-5, check_stride=False)
+    torch.testing.assert_close(*weights, rtol=0, atol=1e-5)
+
+
+def test_channels_last_run_saves_contiguous_tensors(opt):
+    opt['train'].update(total_iter=1, channels_last=True)
+    assert train(opt) == 0
+    saved = []
+    for file in ('models/net_g_1.pth', 'training_states/1.state'):
+        for_each_tensor(torch.load(f'experiments/pairs/{file}'), saved.append)
+    assert {each.is_contiguous() for each in saved if each.dim() == 4} == {True}
 
 
 def test_perceptual_loss_in_pixel_opt_raises_helpful_error(opt, host_log):
