@@ -142,5 +142,10 @@ def test_check_script_passes(on_gpu):
 @pytest.mark.parametrize('wrong', [1.4, float('nan')])
 def test_check_script_detects_a_wrong_gradient(monkeypatch, wrong):
     monkeypatch.setattr(torch.backends.cudnn, 'allow_tf32', True)
-    monkeypatch.setattr(check_gpu, 'take_step', lambda _, device: torch.tensor([1.0, 1 if device == 'cpu' else wrong]))
-    assert not check_gpu.check('cuda')
+    assert not check_gpu.check('cuda', {'case': lambda device: torch.tensor([1.0, 1 if device == 'cpu' else wrong])})
+
+
+@pytest.mark.slow
+def test_check_script_trains_both_networks():
+    of_g, of_t = check_gpu.train_briefly('cpu')
+    assert min(of_g.norm(), of_t.norm()) > 0
