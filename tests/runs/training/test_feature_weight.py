@@ -83,6 +83,7 @@ def test_each_feature_loss_gets_and_logs_the_exact_weight(opt, host_log, name, p
     ('pixel', 'features', 'weight'),
     [
         (combined(L1, FEATURES), None, 100),
+        ({'type': 'AntialiasingLoss', 'l1_weight': 0.5}, FEATURES, 50),
         (combined(L1, FEATURES, loss_weight=2), None, 100),
         (combined(L1, FEATURES, loss_weight=2, weights=[0.25, 1]), None, 25),
         (combined(L1, FEATURES, weights=[3, 3]), None, 100),

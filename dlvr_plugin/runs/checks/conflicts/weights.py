@@ -59,6 +59,8 @@ def derive_feature_weight(setup: Setup, loss: Loss) -> tuple[float, list[Loss]] 
 def _slope(setup: Setup, pixel: Loss, loss: Loss, delta: float) -> float:
     """Return a pixel loss's gradient as a multiple of the gradient of an averaged L1 loss, or 0 if it is unknown."""
     slope = _GRADIENTS.get(pixel.section['type'], 0)
+    if pixel.kind == 'AntialiasingLoss':  # it can replace L1Loss
+        slope = number(pixel.arguments.get('l1_weight'), 0)
     if pixel.kind == 'HuberLoss':  # the paper adds its Huber losses one to one. A large delta gives half the MSE
         own = number(pixel.arguments.get('delta'), _PAPER_DELTA)
         slope = delta if own in (_PAPER_DELTA, delta) else min(own, _MSE_GRADIENT / 2)
