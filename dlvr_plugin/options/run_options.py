@@ -40,7 +40,9 @@ class RunOptions:
         total_iter: Total number of training iterations.
         warmup_iter: Number of iterations for the learning rate warmup from 0; -1 disables warmup.
         amp: Data type for mixed precision training; None uses float32.
-        channels_last: Whether to use the channels-last memory format for the generator.
+        channels_last: Whether to use the channels-last memory format for the generator; None uses it on one NVIDIA GPU
+            for the generators that it speeds up.
+        cuda_graph: Whether to replay the training step as a CUDA graph, if the model and the device allow it.
         compile: Networks to compile with ``torch.compile``; true compiles all networks.
         accum_iter: Number of batches per iteration for gradient accumulation.
         grad_clip_g: Maximum gradient norm for the generator G; None disables clipping.
@@ -52,7 +54,8 @@ class RunOptions:
     total_iter: Annotated[int, POSITIVE]
     warmup_iter: Annotated[int, Range(minimum=-1)] = -1
     amp: Amp | None = None
-    channels_last: bool = False
+    channels_last: bool | None = None
+    cuda_graph: bool = True
     compile: bool | Sequence[CompiledNetwork] = False
     accum_iter: Annotated[int, POSITIVE, ANOTHER_ORDER] = 1
     grad_clip_g: MaxNorm | None = None
