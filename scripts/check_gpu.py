@@ -24,7 +24,7 @@ from dlvr_plugin import LearnedPerceptualLoss
 
 TOLERANCE = 0.02  # rounding flips a few activations, whereas known kernel bugs cause errors of 40% or more
 _T = {'type': 'LossNetT', 'num_feat': [16, 16, 32, 32], 'num_feat_classifier': 16}
-_ITERATIONS = 8  # two phases, each with two ordinary steps and two replays of a CUDA graph
+_ITERATIONS = 8  # half of them train only T
 
 
 def call_loss(build: Callable[[], torch.nn.Module], shape: tuple[int, ...], device: str) -> list[Tensor]:
@@ -87,11 +87,8 @@ def train_briefly(device: str) -> list[Tensor]:
         ]
         variables = os.environ | {'DLVR_ROOT': folder, 'NVIDIA_TF32_OVERRIDE': '0'}
         done = subprocess.run(command, env=variables, capture_output=True, text=True, errors='replace')
-        lines = done.stderr.splitlines()
         if done.returncode:
-            raise RuntimeError('\n'.join(lines[-15:]))
-        for line in (each for each in lines if 'CUDA graph' in each or 'Triton' in each):
-            print(line.partition(': ')[2])
+            raise RuntimeError('\n'.join(done.stderr.splitlines()[-15:]))
         file = Path(folder, f'experiments/check/training_states/{_ITERATIONS}.state')
         optimizers = torch.load(file, map_location='cpu', weights_only=True)['optimizers']
     return [torch.cat([state['exp_avg'].flatten() for state in each['state'].values()]) for each in optimizers]

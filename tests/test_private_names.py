@@ -14,8 +14,6 @@ The private names, and the behavior without each:
 - Module._forward_hooks and its three siblings, also the global ones: hooks on the layers of LossNetT do not run, and
   the tests of changed layers fail.
 - torch._foreach_div_: gradient accumulation is slower (warns).
-- torch._foreach_mul, _foreach_mul_ and _foreach_add_, on which PyTorch's optimizers are built: a run with an EMA
-  requires train.cuda_graph: false.
 - torch.distributed's _get_default_store: in a modified training loop, only rank 0 reports an unused loss (warns).
 - A state dict's _metadata, with assign_to_params_buffers: only the tensors identify the recipe, and assign=True does
   not move the loss.

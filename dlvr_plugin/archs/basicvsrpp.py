@@ -10,7 +10,6 @@ import torch
 from torch import nn
 
 from dlvr_plugin.core.basicsr_api import from_basicsr, hash_source
-from dlvr_plugin.core.shared_generator import shared_generator
 from dlvr_plugin.core.stock_functions import stock_hash
 
 BasicVSRPlusPlus = from_basicsr('archs.basicvsrpp_arch', 'BasicVSRPlusPlus')
@@ -44,19 +43,11 @@ def complete(net: Any, max_residue_magnitude: float = 10) -> None:
 
 def _start_clip(net: Any, inputs: Any) -> None:
     net.is_mirror_extended = False  # BasicSR only ever sets it, for example on black frames
-    vars(net).pop('check_if_mirror_extended', None)
-    is_in_step = net.training or shared_generator() is not None  # while only T is trained, the mode is eval
-    if is_in_step and net.conv_last.weight.is_cuda:  # the check waits for the GPU, and can only save one flow
-        net.check_if_mirror_extended = _skip_check
     device = net.conv_last.weight.device  # the cache moves its features back to the current CUDA device
     is_current = device.type == 'cuda' and device.index == torch.cuda.current_device()
     if net.cpu_cache_length != math.inf:
         net.requested_cache_length = net.cpu_cache_length
     net.cpu_cache_length = getattr(net, 'requested_cache_length', math.inf) if is_current else math.inf
-
-
-def _skip_check(clip: torch.Tensor) -> None:
-    pass
 
 
 def match_alignment(net: Any, names: Collection[str]) -> None:

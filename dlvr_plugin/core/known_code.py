@@ -20,7 +20,7 @@ from dlvr_plugin.core.basicsr_api import hash_syntax
 from dlvr_plugin.core.stock_functions import STOCK_DEFINITIONS
 
 # What the classes of BasicSR, the plugin and spandrel are built from.
-_LIBRARIES = sys.stdlib_module_names | {'torch', 'torchvision', 'numpy', 'scipy', 'tqdm', 'spandrel', 'einops', 'lpips'}
+_LIBRARIES = {*sys.stdlib_module_names, 'torch', 'torchvision', 'numpy', 'scipy', 'tqdm', 'spandrel', 'einops'}
 _COMPILERS = ('torch._dynamo', 'torch.jit', 'torch.fx', 'torch.export')  # their objects run other code
 
 

@@ -1,6 +1,5 @@
 """Utilities for seeding and preserving the global random generators of Python, NumPy and PyTorch."""
 
-import pickle
 import random
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -40,11 +39,6 @@ def seeded_on_cpu(seed: int) -> Iterator[None]:
     with torch.random.fork_rng([]):
         torch.random.default_generator.manual_seed(seed)
         yield
-
-
-def cpu_states() -> bytes:
-    """Return a value that changes whenever one of the three CPU generators is used."""
-    return pickle.dumps((random.getstate(), np.random.get_state(), torch.random.get_rng_state().numpy()))
 
 
 @contextmanager

@@ -56,7 +56,6 @@ class FRVSRModel(VideoRecurrentModel):  # type: ignore[misc, valid-type]
 
     lr_flow: Tensor | None  # flow of the current step, (B, T - 1, 2, h, w)
     cri_pix: nn.Module | None
-    _has_seen_palindrome = False
 
     def init_training_settings(self) -> None:
         """Build BasicSR's losses, then add the warping and ping-pong losses to the pixel loss."""
@@ -119,14 +118,11 @@ class FRVSRModel(VideoRecurrentModel):  # type: ignore[misc, valid-type]
         return losses
 
     def _check_palindrome(self) -> None:
-        if self._has_seen_palindrome and self.lq.is_cuda:  # comparing the frames again would wait for the GPU
-            return
         if self.lq.shape[1] % 2 == 0 or not torch.equal(self.lq[:, 0], self.lq[:, -1]):
             raise InvalidValueError(
                 'train.pingpong_opt requires clips that play forward and then backward. Use a ClipDataset and set '
                 'datasets.train.palindrome: true.'
             )
-        self._has_seen_palindrome = True
 
     def reduce_loss_dict(self, loss_dict: dict[str, Any]) -> dict[str, Any]:
         """Prepare the losses for logging, with the warping and ping-pong losses separated from the pixel loss."""

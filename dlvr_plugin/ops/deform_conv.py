@@ -1,4 +1,4 @@
-"""Fast deformable convolutions for CPUs and GPUs, and BasicSR's warning about exploding offsets.
+"""Deformable convolution that is fast on a CPU, and BasicSR's warning about exploding offsets.
 
 B       batch size                              C       input channels
 G       number of offset groups                 Ho, Wo  output height and width
@@ -10,8 +10,7 @@ Source: Zhu et al., Deformable ConvNets v2: More Deformable, Better Results. The
 
 import functools
 import math
-from collections.abc import Callable, Iterator
-from importlib.util import find_spec
+from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 import torch
@@ -21,14 +20,12 @@ from torch import Tensor
 
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.versions import is_compiling
 
 _FAR = 1e6  # pixels; outside of any frame
 LARGE_OFFSET = 50  # pixels; BasicSR's threshold
-# Elsewhere, torchvision's operator is used. Its older releases ignore CUDA streams (pytorch/vision#9513).
-SAMPLED_ON = frozenset({'cpu', 'cuda'})
+# Device types on which grid sampling is faster than torchvision's operator. Only CPUs have been benchmarked.
+SAMPLED_ON = frozenset({'cpu'})
 _CHUNK_ELEMENTS = 2**20  # sampled values in memory at a time; a chunk contains at least one group of one sample
-_GPU_CHUNK_ELEMENTS = 2**27
 _OUTSIDE = 3.0  # an ``F.grid_sample`` coordinate that is outside the image for any image size
 Pair = tuple[int, int]
 
@@ -68,8 +65,8 @@ def modulated_deform_conv(
         dilation: Spacing between kernel elements.
         mask: Modulation mask (B, G * K, Ho, Wo). None is equivalent to all ones.
         sampled: If True, use ``F.grid_sample``, with coordinates in at least float32 and products in the dtype of
-            ``x`` and ``weight``. If False, use torchvision's operator in at least float32. If None, use the fastest
-            implementation for the device, which on CUDA is a Triton kernel if Triton is installed.
+            ``x`` and ``weight``. If False, use torchvision's operator in at least float32. If None, use the faster
+            implementation for the device.
 
     Raises:
         InvalidValueError: The number of channels is not divisible by the number of offset groups.
@@ -80,9 +77,6 @@ def modulated_deform_conv(
             f'deformable_groups must be a divisor of the number of feature channels ({x.shape[1]}), got {num_groups}.'
         )
     geometry = _pair(stride), _pair(padding), _pair(dilation)
-    is_usual = geometry == ((1, 1),) * 3 and weight.shape[1:] == (x.shape[1], 3, 3)
-    if sampled is None and is_usual and _suits_triton(x, offset, mask) and (convolve := _triton_on(x.device, x.dtype)):
-        return convolve(x, offset, weight, bias, mask).contiguous(memory_format=_format_of(x))
     if sampled is None:
         sampled = x.device.type in SAMPLED_ON
     if sampled:
@@ -92,51 +86,6 @@ def modulated_deform_conv(
     offset = offset.to(dtype).nan_to_num(nan=_FAR).clamp(-_FAR, _FAR)
     bias, mask = (None if part is None else part.to(dtype) for part in (bias, mask))
     return torchvision.ops.deform_conv2d(x.to(dtype), offset, weight.to(dtype), bias, *geometry, mask)
-
-
-def product_dtype(weight: Tensor, mask: Tensor) -> torch.dtype:
-    """Return the data type for a layer's products. The mask has that of autocast, which only CUDA devices follow.
-
-    16-bit products are 100 times slower on CPUs without native support.
-    """
-    return mask.dtype if weight.is_cuda else weight.dtype
-
-
-def _suits_triton(x: Tensor, offset: Tensor, mask: Tensor | None) -> bool:
-    """Return True if the kernel can read the tensors. It checks no shapes, and adds up gradients in any order."""
-    if not x.is_cuda or is_compiling() or torch.jit.is_tracing() or torch.are_deterministic_algorithms_enabled():
-        return False
-    if type(x) is not Tensor or x.dtype == torch.float64 or mask is None or not 0 < 18 * x.numel() < 2**31:
-        return False
-    groups = offset.shape[1] // 18
-    shapes = [(len(x), values * groups, *x.shape[2:]) for values in (18, 9)]
-    return groups > 0 and [offset.shape, mask.shape] == shapes and offset.device == mask.device == x.device
-
-
-@functools.cache
-def _triton_on(device: torch.device, dtype: torch.dtype) -> Callable[..., Tensor] | None:
-    """Return the Triton implementation, or None if it cannot run on a device."""
-    if find_spec('triton') is None:
-        return None
-    try:
-        from dlvr_plugin.ops.deform_conv_triton import convolve
-
-        x, offset, mask = (torch.zeros(1, channels, 1, 1, device=device, dtype=dtype) for channels in (64, 144, 72))
-        convolve(x, offset, x.new_zeros(1, 64, 3, 3), None, mask)
-    except Exception as error:  # Triton requires a C compiler, Python's headers and a recent GPU
-        get_logger().warning(f'The deformable convolution is slower, because Triton cannot run: {error!r:.200}')
-        return None
-    return convolve
-
-
-def _format_of(x: Tensor) -> torch.memory_format:
-    """Return the memory format of the input, which PyTorch's built-in convolutions also preserve."""
-    is_channels_last = x.is_contiguous(memory_format=torch.channels_last) and not x.is_contiguous()
-    return torch.channels_last if is_channels_last else torch.contiguous_format
-
-
-def _chunk_elements(x: Tensor) -> int:
-    return _GPU_CHUNK_ELEMENTS if x.is_cuda else _CHUNK_ELEMENTS
 
 
 def _convolve_samples(
@@ -149,7 +98,7 @@ def _convolve_samples(
     parts = 1
     if weight.shape[1] == x.shape[1]:  # the output is the sum of the contributions of all channel groups
         elements = x.shape[1] * num_positions * math.prod(offset.shape[2:])
-        parts = max(1, min(num_offset_groups, math.ceil(elements / _chunk_elements(x))))
+        parts = max(1, min(num_offset_groups, math.ceil(elements / _CHUNK_ELEMENTS)))
         while num_offset_groups % parts:
             parts += 1
     tensors = (x.chunk(parts, 1), offset.chunk(parts, 1), weight.chunk(parts, 1), mask.chunk(parts, 1))
@@ -157,7 +106,9 @@ def _convolve_samples(
     out = functools.reduce(torch.add, outs)
     if bias is not None:
         out = out + bias.to(out.dtype).view(-1, 1, 1)
-    return out.contiguous(memory_format=_format_of(x))
+    # Preserve the memory format of the input, as PyTorch's built-in convolutions do.
+    is_channels_last = x.is_contiguous(memory_format=torch.channels_last) and not x.is_contiguous()
+    return out.contiguous(memory_format=torch.channels_last) if is_channels_last else out
 
 
 def _convolve_at_once(x: Tensor, offset: Tensor, weight: Tensor, mask: Tensor, *geometry: Pair) -> Tensor:
@@ -235,7 +186,7 @@ def _chunks(geometry: _Geometry, *tensors: Tensor) -> Iterator[tuple[Tensor, ...
     """
     x, offset = tensors[:2]
     per_sample = offset.numel() // 2 * x.shape[1] // geometry.batch
-    size = max(1, _chunk_elements(x) // max(1, per_sample))
+    size = max(1, _CHUNK_ELEMENTS // max(1, per_sample))
     return zip(*(tensor.split(size * (len(tensor) // geometry.batch)) for tensor in tensors), strict=True)
 
 

@@ -40,9 +40,7 @@ class RunOptions:
         total_iter: Total number of training iterations.
         warmup_iter: Number of iterations for the learning rate warmup from 0; -1 disables warmup.
         amp: Data type for mixed precision training; None uses float32.
-        channels_last: Whether to use the channels-last memory format for the generator; None uses it on one NVIDIA GPU
-            for the generators that it speeds up.
-        cuda_graph: Whether to replay the training step as a CUDA graph, if the model and the device allow it.
+        channels_last: Whether to use the channels-last memory format for the generator.
         compile: Networks to compile with ``torch.compile``; true compiles all networks.
         accum_iter: Number of batches per iteration for gradient accumulation.
         grad_clip_g: Maximum gradient norm for the generator G; None disables clipping.
@@ -54,8 +52,7 @@ class RunOptions:
     total_iter: Annotated[int, POSITIVE]
     warmup_iter: Annotated[int, Range(minimum=-1)] = -1
     amp: Amp | None = None
-    channels_last: bool | None = None
-    cuda_graph: bool = True
+    channels_last: bool = False
     compile: bool | Sequence[CompiledNetwork] = False
     accum_iter: Annotated[int, POSITIVE, ANOTHER_ORDER] = 1
     grad_clip_g: MaxNorm | None = None

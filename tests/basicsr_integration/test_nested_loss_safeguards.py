@@ -8,7 +8,7 @@ from basicsr.losses import build_loss
 from basicsr.models import build_model
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.runs.training.divergence import FiniteTensors
+from dlvr_plugin.runs.training.updates import FiniteTensors
 from tests.basicsr_integration.stock_runs import LOSS, stock_options
 from tests.models.conftest import model_options
 

@@ -5,8 +5,7 @@ autograd needs a driver for CUDA tensors.
 
 The simulation catches operands on different devices, ``numpy()`` on a GPU tensor, CPU generators, and fused Adam with
 mismatched layouts. It counts operators and synchronizations, roughly imitates autocast, and has the pooling bug of
-PyTorch 2.13 and older. Its CUDA graphs repeat the recorded operators on the same memory, with the recorded Python
-values. It cannot catch other bugs of real kernels, or problems with streams, memory, speed or NCCL.
+PyTorch 2.13 and older. It cannot catch other bugs of real kernels, or problems with streams, memory, speed or NCCL.
 
 The folder ``machine`` runs whole commands on these GPUs. With SIM_REPORT=1, each process prints the GPUs that it used.
 """
@@ -15,7 +14,6 @@ import atexit
 import os
 import sys
 import threading
-import warnings
 from collections import Counter
 from contextlib import ExitStack, nullcontext
 from types import SimpleNamespace
@@ -27,7 +25,7 @@ from torch.utils._pytree import tree_leaves, tree_map, tree_map_only
 
 launches, waits = Counter(), Counter()  # by operator, and by the line that makes the CPU wait for the GPU
 used_gpus, _owners, _current = set(), set(), threading.local()
-_card = SimpleNamespace(has_kernels=True, capture=None, sync_debug_mode=0)
+_card = SimpleNamespace(has_kernels=True)
 
 _NO_KERNEL = ('empty', 'new_empty', 'detach', '_unsafe_view', 'set_', 'resize_', '_local_scalar_dense')
 _READS = {'_local_scalar_dense', 'equal', 'nonzero', 'masked_select', '_unique2'}
@@ -59,9 +57,6 @@ class GpuTensor(torch.Tensor):
     def tolist(self):
         return self.detach().cpu().tolist()
 
-    def record_stream(self, stream):
-        pass
-
     def __repr__(self):
         return f'{self.host!r} on {self.device}'
 
@@ -85,37 +80,6 @@ class GpuTensor(torch.Tensor):
     is_cuda = True
 
 
-class Graph:
-    """A capture has to compute its results, so it undoes its writes at the end."""
-
-    def capture_begin(self, **options):
-        self._calls, self._overwritten, _card.capture = [], [], self
-
-    def capture_end(self):
-        _card.capture = None
-        for tensor, values in reversed(self._overwritten):
-            tensor.data.copy_(values)
-
-    def run(self, op, args, kwargs):
-        given = dict(zip((each.name for each in op._schema.arguments), args, strict=False)) | kwargs
-        is_replayed = not (op.is_view or torch.Tag.inplace_view in op.tags or op._opname.startswith(_NO_KERNEL))
-        for each in op._schema.arguments if is_replayed else ():
-            if (each.alias_info and each.alias_info.is_write) or each.name.startswith('running_'):
-                written = filter(torch.is_tensor, tree_leaves(given.get(each.name)))
-                self._overwritten += [(tensor, tensor.clone()) for tensor in written]
-        result = _compute(op, args, kwargs)
-        if is_replayed:
-            self._calls.append(tree_map_only(torch.Tensor, torch.Tensor.detach, (op, args, kwargs, result)))
-        return result
-
-    @torch.no_grad()
-    def replay(self):
-        for op, args, kwargs, result in self._calls:
-            for old, new in zip(tree_leaves(result), tree_leaves(_compute(op, args, kwargs)), strict=True):
-                if torch.is_tensor(old) and old.data_ptr() != new.data_ptr():
-                    old.copy_(new)
-
-
 class _Names(TorchFunctionMode):
     """Translates 'cuda' to the backend's name, and applies autocast."""
 
@@ -123,8 +87,6 @@ class _Names(TorchFunctionMode):
         name = getattr(function, '__name__', '')
         if name == 'cuda':
             return args[0].to(_renamed('cuda'), non_blocking=(kwargs or {}).get('non_blocking', False))
-        if name == 'pin_memory':
-            return args[0].clone()
         if name == '__set__' and function.__self__ is torch._C.TensorBase.data and isinstance(args[0], GpuTensor):
             args[0].host = args[1].host
         if name not in ('device', '_parse_to'):
@@ -172,7 +134,7 @@ def _run(op, args, kwargs):
     host_args, host_kwargs = tree_map(lambda x: x.host if isinstance(x, GpuTensor) else x, (list(args), kwargs))
     if target is not None and index is not None:
         host_kwargs['device'] = 'cpu'
-    result = (_card.capture.run if _card.capture else _compute)(op, host_args, host_kwargs)
+    result = _compute(op, host_args, host_kwargs)
     if index is None or not op._schema.returns:
         return result
     if op._schema.is_mutable and op._schema.returns[0].alias_info:
@@ -198,7 +160,8 @@ def _check(op, args, kwargs, on_cpu, gpus, index):
     used_gpus.update(gpus or {index})
     _check_machine(op)
     if name in ('_to_copy', 'copy_'):
-        _check_copy(is_transfer=on_cpu or index is None, waits=not (kwargs.get('non_blocking') or args[2:] == (True,)))
+        if (on_cpu or index is None) and not (kwargs.get('non_blocking') or args[2:] == (True,)):
+            _wait('copy')
         return
     if name in _INDEXING and isinstance(args[0], GpuTensor):
         on_cpu = [x for x in on_cpu if not any(x is each for each in args[1])]
@@ -218,25 +181,11 @@ def _check(op, args, kwargs, on_cpu, gpus, index):
         _wait(name)
 
 
-def _check_copy(*, is_transfer, waits):
-    if is_transfer and _card.capture:
-        raise RuntimeError('Cannot copy between CPU and CUDA tensors during CUDA graph capture')
-    if is_transfer and waits:
-        _wait('copy')
-
-
 def _wait(reason):
-    if _card.capture:
-        raise RuntimeError('CUDA error: operation not permitted when stream is capturing')
     frame = sys._getframe()
     while frame.f_back and any(part in frame.f_code.co_filename for part in ('/torch/', '/simulated_')):
         frame = frame.f_back
     waits[f'{os.path.basename(frame.f_code.co_filename)}:{frame.f_lineno} {reason}'] += 1
-    if _card.sync_debug_mode == 'error':
-        raise RuntimeError('called a synchronizing CUDA operation')
-    if _card.sync_debug_mode:
-        place = frame.f_code.co_filename, frame.f_lineno
-        warnings.warn_explicit('called a synchronizing CUDA operation', UserWarning, *place)
 
 
 def _compute(op, args, kwargs):
@@ -279,20 +228,17 @@ def install(count=1, *, has_kernels=True):
         atexit.register(lambda: sys.stdout.write(f'Used GPUs: {sorted(used_gpus)}\n'))
     torch.utils.backend_registration._setup_privateuseone_for_python_backend('sim')
     torch.sim.get_rng_state = torch.sim.set_rng_state = lambda *args: None  # random numbers come from the CPU
-    stream = SimpleNamespace(wait_stream=lambda other: None, record=lambda: None, synchronize=lambda: None)
+    stream = SimpleNamespace(wait_stream=lambda other: None)
     answers = {
         'is_available': True, 'device_count': count, 'is_bf16_supported': True,
         'get_device_name': 'simulated', 'get_device_capability': (9 if has_kernels else 6, 0),
         'mem_get_info': (2**33, 2**33), 'memory_allocated': 0, 'max_memory_allocated': 2**20,
-        'get_rng_state_all': [], 'Stream': stream, 'current_stream': stream,
-        'stream': nullcontext(), 'get_arch_list': ['sm_90'], 'Event': stream,
+        'is_current_stream_capturing': False, 'get_rng_state_all': [], 'Stream': stream, 'current_stream': stream,
+        'stream': nullcontext(), 'get_arch_list': ['sm_90'],
     }  # fmt: skip
     ignored = ('_lazy_init', 'empty_cache', 'reset_peak_memory_stats', 'manual_seed_all', 'synchronize')
     for name, answer in {**answers, **dict.fromkeys(ignored)}.items():
         setattr(torch.cuda, name, lambda *args, answer=answer, **kwargs: answer)
-    torch.cuda.CUDAGraph, torch.cuda.get_sync_debug_mode = Graph, lambda: _card.sync_debug_mode
-    torch.cuda.is_current_stream_capturing = lambda: _card.capture is not None
-    torch.cuda.set_sync_debug_mode = lambda mode: setattr(_card, 'sync_debug_mode', mode)
     torch.cuda.current_device, torch.cuda.set_device = _current_device, _set_device
     torch.accelerator.is_available = lambda: False  # keeps DataLoader and the optimizers away from the driver
     for module in ('torch.optim.optimizer', 'torch.utils._foreach_utils'):

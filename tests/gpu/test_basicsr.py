@@ -1,7 +1,5 @@
 """Training with BasicSR's models and restoring a clip on a GPU, compared with the CPU."""
 
-from contextlib import nullcontext
-
 import cv2
 import numpy as np
 import pytest
@@ -69,12 +67,13 @@ def warp(device):
     """Return the result, its gradient and the number of times that the CPU waited for the GPU."""
     from basicsr.archs.arch_util import flow_warp
 
-    from dlvr_plugin.runs.training.step_graph import finding_waits
+    from tests.gpu.simulated_device import waits
 
     x, flow = (each.to(device) for each in (torch.arange(210.0).view(2, 3, 5, 7).sin(), torch.arange(140.0).cos() * 3))
-    with finding_waits() if device == 'cuda' else nullcontext([]) as waits:
-        warped = flow_warp(x, flow.requires_grad_().view(2, 5, 7, 2), padding_mode='border')
-    return warped.detach().cpu(), torch.autograd.grad(warped.sum(), flow)[0].cpu(), len(waits)
+    waits.clear()
+    warped = flow_warp(x, flow.requires_grad_().view(2, 5, 7, 2), padding_mode='border')
+    count = waits.total()
+    return warped.detach().cpu(), torch.autograd.grad(warped.sum(), flow)[0].cpu(), count
 
 
 def test_flow_warp_matches_basicsr_without_waiting_for_the_gpu(on_gpu):

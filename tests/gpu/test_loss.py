@@ -6,7 +6,6 @@ import pytest
 import torch
 import torch.nn.functional as F
 
-from dlvr_plugin.runs.training.step_graph import finding_waits
 from scripts import check_gpu
 from tests.gpu.conftest import IS_REAL
 from tests.method.calls import assert_near, pair, seeded_loss, step
@@ -108,20 +107,20 @@ def test_simulation_has_the_pooling_bug(on_gpu):
 
 def operators_and_waits(case):
     """Count both in the third call, which checks the values, and in a call after those checks have ended."""
-    from tests.gpu.simulated_device import launches
+    from tests.gpu.simulated_device import launches, waits
 
     criterion, (output, *others), counts = seeded_loss(**CASES[case][0]), batch_of(case, 'cuda'), []
     for call in range(4):
         if call == 3:
             criterion._monitor._calls = 100
-        launches.clear()
-        with finding_waits() as waits:
-            criterion(output.detach().requires_grad_(), *others).mean().backward()
-        counts.append((launches.total(), len(waits)))
+        launches.clear(), waits.clear()
+        criterion(output.detach().requires_grad_(), *others).mean().backward()
+        counts.append((launches.total(), waits.total()))
     return counts[2:]
 
 
 @pytest.mark.extended
+@only_simulated
 @pytest.mark.parametrize('case', ['images', 'masked clips'])
 def test_call_waits_once_while_values_are_checked_and_never_later(on_gpu, case):
     assert [waits for _, waits in on_gpu(operators_and_waits, case)] == [1, 0]

@@ -289,7 +289,7 @@ def test_discriminator_accumulation_ignores_skipped_batches():
             with updates.batch(index):
                 model.feed_data(batches[index])
                 model.optimize_parameters(1)
-        assert set(updates.results.grad_norms) == {'g', 't'}
+        assert set(updates.grad_norms) == {'g', 't'}
     assert all(map(torch.equal, models[0].net_t.parameters(), models[1].net_t.parameters()))
     assert not any(map(torch.equal, models[0].net_g.parameters(), models[1].net_g.parameters()))
 

@@ -110,8 +110,8 @@ def test_accumulation_ignores_batches_without_perceptual_loss(amp):
         with updates[1].batch(0):
             plain.feed_data(batch)
             plain.optimize_parameters(iteration)
-        assert updates[0].results.grad_norms.keys() == updates[1].results.grad_norms.keys() == {'g', 't'}
-        assert torch.equal(updates[0].results.grad_norms['t'], updates[1].results.grad_norms['t'])
+        assert updates[0].grad_norms.keys() == updates[1].grad_norms.keys() == {'g', 't'}
+        assert torch.equal(updates[0].grad_norms['t'], updates[1].grad_norms['t'])
     assert same(state_of_t(skipping), state_of_t(plain))
     assert same(skipping.net_g.state_dict(), plain.net_g.state_dict())
 
@@ -127,7 +127,7 @@ def test_stale_gradients_are_not_scaled_clipped_or_logged():
                 model.feed_data(sample())
                 model.optimize_parameters(iteration)
         assert same(before, state_of_t(model)) == (iteration == 2)
-        assert set(updates.results.grad_norms) == ({'g', 't'} if iteration == 1 else set())
+        assert set(updates.grad_norms) == ({'g', 't'} if iteration == 1 else set())
         assert updates.scalers['t'].state_dict()['_growth_tracker'] == scale['_growth_tracker'] + 1
 
 

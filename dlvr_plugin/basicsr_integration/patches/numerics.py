@@ -8,11 +8,9 @@ from torch import Tensor
 
 from dlvr_plugin.basicsr_integration.patch import Patch, patches
 from dlvr_plugin.core.basicsr_api import from_basicsr
-from dlvr_plugin.core.shared_generator import shared_generator
-from dlvr_plugin.core.step_inputs import is_recorded
 from dlvr_plugin.core.versions import autocast_disabled
 from dlvr_plugin.core.wrappers import Function
-from dlvr_plugin.ops.deform_conv import modulated_deform_conv, product_dtype, warn_of_large_offset
+from dlvr_plugin.ops.deform_conv import modulated_deform_conv, warn_of_large_offset
 
 DCNv2Pack = from_basicsr('archs.arch_util', 'DCNv2Pack')
 _CALLS_PER_CHECK = 100
@@ -24,26 +22,29 @@ def forward_dcn(self: Any, x: Tensor, feat: Tensor) -> Tensor:
     During training, if the module has a ``largest_offset`` buffer, it tracks the running maximum of the mean absolute
     offset, in pixels. Otherwise, large offsets cause a warning.
     """
-    out = self.conv_offset(feat)
-    dtype, num_masks = product_dtype(self.weight, out), out.shape[1] // 3
-    offset, mask = out.to(dtype).split((2 * num_masks, num_masks), dim=1)
+    # Compute in the dtype of the weights. 16-bit products are 100 times slower on CPUs without native support.
+    out = self.conv_offset(feat).to(self.weight.dtype)
+    num_masks = out.shape[1] // 3
+    offset, mask = out[:, : 2 * num_masks], out[:, 2 * num_masks :].sigmoid()
     if self.training and hasattr(self, 'largest_offset'):
         with torch.no_grad():
             largest = self.largest_offset
             if (by_device := getattr(self, 'offsets_by_device', None)) is not None:
                 largest = by_device.setdefault(offset.device, torch.zeros_like(largest))
             torch.maximum(largest, offset.abs().mean(), out=largest)
-    elif _has_values(offset) and not _is_fixed_generator(self):
+    elif _has_values(offset):
         _check_offsets(self, offset.detach())
     with autocast_disabled(x.device):
-        weight, bias = self.weight.to(dtype), None if self.bias is None else self.bias.to(dtype)
-        geometry = self.stride, self.padding, self.dilation
-        return modulated_deform_conv(x.to(dtype), offset, weight, bias, *geometry, mask.sigmoid())
-
-
-def _is_fixed_generator(dcn: Any) -> bool:
-    """Return True if a guarded training step on a GPU runs a layer in evaluation mode, as it does to train only T."""
-    return dcn.weight.is_cuda and hasattr(dcn, 'largest_offset') and shared_generator() is not None
+        return modulated_deform_conv(
+            x.to(self.weight.dtype),
+            offset,
+            self.weight,
+            self.bias,
+            self.stride,
+            self.padding,
+            self.dilation,
+            mask,
+        )
 
 
 def _has_values(tensor: Tensor) -> bool:
@@ -69,22 +70,11 @@ def _check_offsets(dcn: Any, offset: Tensor) -> None:
     'the EMA network never updates its buffers',
     (BaseModel, 'model_ema'),
 )
-def _average_buffers(original: Function, self: BaseModel, decay: float | Tensor = 0.999) -> None:
-    if is_recorded():
-        _average_all_at_once(self, decay)
-    else:
-        original(self, decay)
+def _average_buffers(original: Function, self: BaseModel, decay: float = 0.999) -> None:
+    original(self, decay)
     buffers = dict(self.get_bare_model(self.net_g).named_buffers())
     for name, buffer in self.net_g_ema.named_buffers():
         buffer.copy_(buffers[name])
-
-
-@torch.no_grad()
-def _average_all_at_once(model: BaseModel, decay: float | Tensor) -> None:
-    """Equal ``model_ema``, which launches two kernels per parameter, and would read a tensor ``decay`` back."""
-    averages, weights = list(model.net_g_ema.parameters()), list(model.net_g.parameters())
-    torch._foreach_mul_(averages, decay)
-    torch._foreach_add_(averages, torch._foreach_mul(weights, 1 - decay))
 
 
 _CONVOLUTION = (

@@ -1,4 +1,4 @@
-"""Replaces ``get_optimizer``, the loss reduction and the forward passes of EDVR and BasicVSR with faster versions.
+"""Replaces ``get_optimizer``, the loss reduction and ``EDVR.forward`` with fused, deferred and batched versions.
 
 These are not bug fixes: the results match BasicSR's up to rounding. The training commands install them.
 """
@@ -16,18 +16,15 @@ from basicsr.models.base_model import BaseModel
 from torch import Tensor
 from torch.optim import Optimizer
 
-from dlvr_plugin.archs import basicvsr_streams, edvr_parts
+from dlvr_plugin.archs import edvr_parts
 from dlvr_plugin.basicsr_integration.patch import log_skipped, note_skipped
 from dlvr_plugin.core.basicsr_api import from_basicsr, hash_source, is_missing
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.known_code import is_known_code
-from dlvr_plugin.core.step_inputs import is_recorded
 from dlvr_plugin.core.stock_functions import STOCK_FUNCTIONS, stock_hash
-from dlvr_plugin.core.versions import has_fused_adam, is_compiling
+from dlvr_plugin.core.versions import has_fused_adam
 from dlvr_plugin.core.wrappers import Function, wrap
 from dlvr_plugin.options.registered import OPTIMIZERS
 
-BasicVSR = from_basicsr('archs.basicvsr_arch', 'BasicVSR')
 EDVR = from_basicsr('archs.edvr_arch', 'EDVR')
 
 
@@ -91,10 +88,6 @@ def _get_optimizer(original: Function, self: BaseModel, optim_type: str, /, *arg
     return get_optimizer(self, optim_type, *args, **kwargs)
 
 
-def _forward_basicvsr(original: Function, net: Any, clips: Tensor, /) -> Tensor:
-    return (basicvsr_streams.forward if is_recorded() and not is_compiling() else original)(net, clips)
-
-
 @functools.cache
 def install() -> None:
     """Patch these speedups into BasicSR, skipping any method that a fork has modified."""
@@ -109,6 +102,4 @@ def install() -> None:
         EDVR.forward = wrap(EDVR.forward, lambda original, net, windows, /: edvr_parts.forward(net, windows))
     elif not is_missing(EDVR):
         note_skipped('EDVR.forward')
-    if not is_missing(BasicVSR) and is_known_code(BasicVSR):
-        BasicVSR.forward = wrap(BasicVSR.forward, _forward_basicvsr)
     log_skipped()

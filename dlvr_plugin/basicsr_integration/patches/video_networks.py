@@ -10,7 +10,7 @@ from dlvr_plugin.archs import basicvsrpp
 from dlvr_plugin.basicsr_integration.patch import Patch, patches
 from dlvr_plugin.core.versions import autocast_disabled
 from dlvr_plugin.core.wrappers import Function
-from dlvr_plugin.ops.deform_conv import modulated_deform_conv, product_dtype
+from dlvr_plugin.ops.deform_conv import modulated_deform_conv
 
 
 @patches(
@@ -25,10 +25,9 @@ def _complete(original: Function, self: nn.Module, *args: Any, **kwargs: Any) ->
     basicvsrpp.complete(self, bound.arguments['max_residue_magnitude'])
 
 
-def _convolve(x: Tensor, offset: Tensor, weight: Tensor, bias: Tensor, *others: Any) -> Tensor:
-    dtype = product_dtype(weight, others[-1])
+def _convolve(x: Tensor, offset: Tensor, weight: Tensor, *others: Any) -> Tensor:
     with autocast_disabled(x.device):
-        return modulated_deform_conv(x.to(dtype), offset, weight.to(dtype), bias.to(dtype), *others).to(x.dtype)
+        return modulated_deform_conv(x.to(weight.dtype), offset, weight, *others).to(x.dtype)
 
 
 def _with_own_convolution(forward: Function) -> Function:

@@ -42,7 +42,6 @@ from dlvr_plugin.runs.training.loaders import (
 )
 from dlvr_plugin.runs.training.resume import Position
 from dlvr_plugin.runs.training.safeguards import DIVERGENCE_ADVICE, Safeguards
-from dlvr_plugin.runs.training.step_graph import StepGraph
 
 
 class SeededTraining(Sampler[Place]):
@@ -130,24 +129,18 @@ class GuardedTraining:
             note_skipped('EnlargedSampler')  # the script has built another class
         return protect_workers(build(dataset, without_racing_thread(options), *args, **kwargs))
 
-    def build_model(self, build: Callable[..., Any], opt: dict[str, Any]) -> Any:
-        """Build the model, and its CUDA graph before anything else wraps its step."""
-        self._graph = StepGraph(model := build(opt))
-        return model
-
     def attach(self, model: Any, val_loaders: list[Any]) -> None:
         """Resume the model, and route the loop's calls through the safeguards."""
         self._val_loaders = val_loaders
         self._guards = guards = Safeguards(
             model,
-            graph=self._graph,
             options=self._options,
             given=self._given,
             position=self._position,
             order=self._sampler.order,
             state=self._state,
         )
-        guards.updates.check.stops_on_losses = False  # a custom model may drop a NaN term itself
+        guards.updates.stops_on_losses = False  # a custom model may drop a NaN term itself
         guards.tb_logger = self._tb_logger
         self._resources.enter_context(guards.stop_request)
         model.validation = wrap(MethodType(type(model).validation, model), partial(_if_stock_call, self._validate, 4))
@@ -165,8 +158,7 @@ class GuardedTraining:
         return self._guards.resume_result  # the safeguards have already made the loop's call
 
     def _get_log(self, get_log: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
-        with self._reporting_stops():
-            return get_log(*args, **kwargs) if args or kwargs else self._guards.complete_log(get_log())
+        return get_log(*args, **kwargs) if args or kwargs else self._guards.complete_log(get_log())
 
     def _build_prefetcher(self, build: Callable[..., Any], loader: Any, /, *args: Any, **kwargs: Any) -> Any:
         with starting_workers(loader):
@@ -218,7 +210,6 @@ class GuardedTraining:
 
     def _save(self, save: Callable[..., Any], epoch: Any, current_iter: Any) -> Any:
         with self._reporting_stops():
-            self._guards.updates.check.catch_up()
             if current_iter == self._position.current_iter:
                 return self._guards.save(epoch)
             if current_iter == -1 and self._position.current_iter >= self._options.total_iter:

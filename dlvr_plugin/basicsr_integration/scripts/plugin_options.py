@@ -33,8 +33,6 @@ def types_in(opt: Mapping[str, Any]) -> list[str]:
 def read_run_options(opt: Mapping[str, Any], loop_options: Mapping[str, Any]) -> RunOptions:
     """Return the options of the safeguards."""
     train = {key.removeprefix('train.'): value for key, value in loop_options.items()}
-    # A script without these two features need not apply false, so it is not among the loop options.
-    train.update({key: False for key in ('channels_last', 'cuda_graph') if opt['train'].get(key) is False})
     train.update(
         total_iter=max(int(opt['train']['total_iter']), 1),
         warmup_iter=max(int(opt['train'].get('warmup_iter') or -1), -1),

@@ -77,10 +77,10 @@ from dlvr_plugin.runs.checks.stages import (
 )
 from dlvr_plugin.runs.evaluation.measuring import load_metrics
 from dlvr_plugin.runs.evaluation.validation import validate_in_place_of
-from dlvr_plugin.runs.training.divergence import FiniteTensors
 from dlvr_plugin.runs.training.freezing import finish_freezing
 from dlvr_plugin.runs.training.precision import chosen_algorithms
 from dlvr_plugin.runs.training.progress import init_wandb_logger
+from dlvr_plugin.runs.training.updates import FiniteTensors
 from dlvr_plugin.weights.held_losses import learned_losses_of
 from dlvr_plugin.weights.training_state import remove_old_states
 
@@ -314,7 +314,7 @@ class _ScriptRun(_PlainRun):
     def build_model(self, build: Callable[..., Any], opt: dict[str, Any]) -> Any:
         """Build and check the model, and install the safeguards and the plugin's validation loop."""
         self._prepare(opt)
-        model = _build_plain_model(partial(self._training.build_model, build) if self._training else build, opt)
+        model = _build_plain_model(build, opt)
         if hasattr(model, 'validation'):
             model.validation = wrap(model.validation, partial(validate_in_place_of, model))
         if opt['is_train']:

@@ -15,7 +15,6 @@ from weakref import WeakKeyDictionary
 import torch
 from torch import Tensor, nn
 
-from dlvr_plugin.core.step_inputs import is_recorded
 from dlvr_plugin.core.versions import private
 from dlvr_plugin.method._runtime.calls import callers
 from dlvr_plugin.method.paper.joint_step import with_gradient
@@ -37,7 +36,7 @@ def compute_once(owner: nn.Module, compute: Callable[[], Tensor], inputs: Sequen
 
     ``owner`` is the loss module. The loss is differentiable with respect to the first of the call's ``inputs``.
     """
-    if not torch.is_grad_enabled() or is_recorded():  # a kept result would hold on to the memory of a CUDA graph
+    if not torch.is_grad_enabled():
         return compute()
     # Selective checkpointing requires the same operators in both runs, so it must not see any of these.
     lost = 'the loss must stay outside selective checkpointing'

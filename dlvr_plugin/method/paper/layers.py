@@ -99,8 +99,8 @@ class SpatialBlock(nn.Module):
     def _convolve_frames(self, clip: Tensor) -> Tensor:
         weight = self.conv.weight.squeeze(2)  # (C_out, C_in, 1, k, k) -> (C_out, C_in, k, k)
         frames = safe_layout(clip.flatten(0, 1))  # (B, T, C, H, W) -> (B*T, C, H, W)
-        if frames.is_cuda or (frames.is_cpu and self.conv.stride[-1] == 1):
-            frames = frames.to(memory_format=torch.channels_last)  # measured to be faster; later blocks inherit it
+        if frames.device.type == 'cpu' and self.conv.stride[-1] == 1:
+            frames = frames.to(memory_format=torch.channels_last)  # much faster on large maps; later blocks inherit it
         features = F.conv2d(frames, weight, self.conv.bias, self.conv.stride[1:], self.conv.padding[1:])
         return features.unflatten(0, clip.shape[:2])
 

@@ -2,7 +2,6 @@
 
 import math
 from collections.abc import Callable, Sequence
-from functools import partial
 
 import torch
 import torch.nn.functional as F
@@ -10,7 +9,6 @@ from torch import Tensor
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.shared_generator import shared_generator
-from dlvr_plugin.core.step_inputs import is_recorded, step_input
 from dlvr_plugin.core.versions import private
 from dlvr_plugin.method._tensors.inputs import MIN_SIZE, Clips
 
@@ -44,13 +42,10 @@ def shift_at_random(
     if largest == 0:
         return list(clips)
     check_shift(clips[0], largest)
-    sample = partial(_sample_on, clips[0].device, generator=generator)
+    generator = shared_generator() or generator
     if flip:
-        return crop_and_flip(clips, sample, largest)
-    if is_recorded():  # a CUDA graph would keep the integers of a slice
-        return crop_alike(clips, sample(largest), largest)
-    top, left = _sample_offsets(largest, shared_generator() or generator).tolist()
-    height, width = clips[0].shape[-2:]
+        return crop_and_flip(clips, lambda limit: _sent_to(clips[0].device, _sample_offsets(limit, generator)), largest)
+    (top, left), (height, width) = _sample_offsets(largest, generator).tolist(), clips[0].shape[-2:]
     return [clip[..., top : top + height - largest, left : left + width - largest] for clip in clips]
 
 
@@ -170,8 +165,8 @@ class ShiftByStep:
 
     def offsets(self, largest: int, steps: Tensor) -> Tensor:
         """Return the top and left offsets, each from 0 to ``largest - 1``, as a tensor on the device of ``steps``."""
-        if shared_generator():
-            return _sample_on(steps.device, largest)
+        if generator := shared_generator():
+            return _sent_to(steps.device, _sample_offsets(largest, generator))
         table = self._table(largest, steps.device)
         return table.index_select(0, (steps - self.lowest).view(1) % len(table))[0]
 
@@ -181,13 +176,13 @@ class ShiftByStep:
         if end <= self.highest:
             seeds, generator = range(end, self.highest + _TABLE_GROWTH), torch.Generator()
             new = torch.stack([_sample_offsets(largest, generator.manual_seed(seed)) for seed in seeds])
-            self._tables[largest] = torch.cat((*parts, step_input(lambda: new, device)))
+            self._tables[largest] = torch.cat((*parts, _sent_to(device, new)))
         return self._tables[largest]
 
 
-def _sample_on(device: torch.device, largest: int, generator: torch.Generator | None = None) -> Tensor:
-    # Each iteration has its own shared generator, so a replay must look it up again.
-    return step_input(lambda: _sample_offsets(largest, shared_generator() or generator), device)
+def _sent_to(device: torch.device, temporary: Tensor) -> Tensor:
+    # Before PyTorch 2.13, MPS may read the source of a non-blocking copy after it is freed (pytorch/pytorch#139550).
+    return temporary.to(device, non_blocking=device.type == 'cuda')
 
 
 def _sample_offsets(largest: int, generator: torch.Generator | None) -> Tensor:

@@ -32,7 +32,6 @@ from dlvr_plugin.runs.training.progress import Progress, check_wandb, init_wandb
 from dlvr_plugin.runs.training.protocols import networks_of
 from dlvr_plugin.runs.training.resume import Position, check_random_state, keep_option_file
 from dlvr_plugin.runs.training.safeguards import DIVERGENCE_ADVICE, Safeguards
-from dlvr_plugin.runs.training.step_graph import StepGraph
 from dlvr_plugin.weights.training_state import load_resume_state
 
 
@@ -104,17 +103,10 @@ class Training:
             self.model: Any = build_model(opt)  # a BasicSR model, which may also implement ``protocols``
             if not networks_of(self.model, 'g'):
                 raise InvalidValueError(f'model_type: {opt["model_type"]} does not define a generator (net_g).')
-            graph = StepGraph(self.model)
             finish_freezing(self.model)
             fit_loss_inputs(self.model)
             self.guards = guards = Safeguards(
-                self.model,
-                graph=graph,
-                options=options,
-                given=given,
-                position=self.position,
-                order=self.order,
-                state=state,
+                self.model, options=options, given=given, position=self.position, order=self.order, state=state
             )
         self.precision, self.updates, self.naming_operators = guards.precision, guards.updates, guards.naming_operators
         with naming_sections(given, 'datasets', 'train'):

@@ -8,11 +8,8 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
-import torch
-
 from dlvr_plugin.core.basicsr_api import get_logger, hash_source
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.core.step_inputs import is_recorded, step_input
 from dlvr_plugin.core.stock_functions import stock_hash
 from dlvr_plugin.core.wrappers import Function, wrap
 from dlvr_plugin.method._tensors.inputs import MIN_SIZE
@@ -129,15 +126,9 @@ def _warm_up_ema(model: Any, setup: Setup) -> None:
 
 
 def _average(model: Any, skipped: int, original: Function, decay: float, /, *args: Any, **kwargs: Any) -> Any:
-    if is_recorded():
-        return original(step_input(lambda: torch.tensor(_limited(model, skipped, decay)), model.device))
-    return original(_limited(model, skipped, decay), *args, **kwargs)
-
-
-def _limited(model: Any, skipped: int, decay: float) -> float:
     """Limit the decay as TensorFlow's ``ExponentialMovingAverage`` does, which is independent of ``total_iter``."""
     # The generator's scheduler counts its iterations, also after a resume or a rollback.
-    if (done := getattr(next(iter(getattr(model, 'schedulers', ())), None), 'last_epoch', None)) is None:
-        return decay
-    done = max(done - skipped, 0)
-    return min(decay, (1 + done) / (10 + done))
+    if (done := getattr(next(iter(getattr(model, 'schedulers', ())), None), 'last_epoch', None)) is not None:
+        done = max(done - skipped, 0)
+        decay = min(decay, (1 + done) / (10 + done))
+    return original(decay, *args, **kwargs)

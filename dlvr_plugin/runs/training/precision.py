@@ -24,8 +24,6 @@ _NONDETERMINISTIC_ERROR = re.compile(r'^(\S+) does not have a deterministic impl
 _CUBLAS = 'CUBLAS_WORKSPACE_CONFIG'
 _CUBLAS_DETERMINISTIC = (':4096:8', ':16:8')
 _DTYPES = {'bf16': torch.bfloat16, 'fp16': torch.float16}
-FASTER_IN_CHANNELS_LAST = ('EDVR', 'BasicVSR')
-"""The generators whose training on an NVIDIA GPU was measured to be faster in channels-last format."""
 
 
 @contextmanager
@@ -128,11 +126,6 @@ def convert_tensors(value: Any, convert: Callable[[Tensor], Tensor]) -> Any:
     return result
 
 
-def _in_default_format(net: nn.Module, inputs: Any, output: Any) -> Any:
-    """Keep the format from spreading to code that calls ``view``, as ``VGGStyleDiscriminator`` does."""
-    return output.contiguous() if isinstance(output, Tensor) else output
-
-
 def _match_optimizer_layout(model: BaseModel) -> None:
     """Convert optimizer state loaded from a checkpoint to the memory format of the corresponding parameters.
 
@@ -176,11 +169,8 @@ class Precision:
                 'train.amp and train.compile require one process per GPU. Launch training with scripts/dist_train.sh, '
                 'or set num_gpu to 1.'
             )
-        for name in ('net_g', 'net_g_ema')[: 1 + (self._device_type == 'cuda')] if channels_last else ():
-            if name in vars(model):  # on a GPU, tensors of the same format are averaged in one kernel
-                convert_to_channels_last(getattr(model, name))
-        if channels_last and self._device_type == 'cuda':
-            model.get_bare_model(model.net_g).register_forward_hook(_in_default_format)
+        if channels_last:
+            convert_to_channels_last(model.net_g)
         _match_optimizer_layout(model)
         for letter, net in networks_of(model, 'gt').items():
             if not (amp or f'net_{letter}' in compiled):

@@ -21,17 +21,14 @@ from dlvr_plugin.options.run_options import RunOptions
 from dlvr_plugin.options.yaml_reader import dotted
 from dlvr_plugin.runs.checks.loss_inputs import log_fitted_inputs
 from dlvr_plugin.runs.checks.verdicts import Mistake, reject_together
-from dlvr_plugin.runs.training.balance import BalanceMonitor
-from dlvr_plugin.runs.training.graph_rules import why_each_step_waits, why_no_graph
 from dlvr_plugin.runs.training.loaders import DataOrder, describe_loader_error, seed_batch
 from dlvr_plugin.runs.training.loss_log import log_learning_rates, loss_values
 from dlvr_plugin.runs.training.optimizer_states import describe_optimizers, name_tensors, plain, with_new_options
-from dlvr_plugin.runs.training.precision import FASTER_IN_CHANNELS_LAST, OperatorWatch, Precision
+from dlvr_plugin.runs.training.precision import OperatorWatch, Precision
 from dlvr_plugin.runs.training.processes import any_process, check_unused_parameters
 from dlvr_plugin.runs.training.protocols import HasPhases, networks_of
 from dlvr_plugin.runs.training.resume import Position, compare_divisions
-from dlvr_plugin.runs.training.step_graph import StepGraph, log_no_graph
-from dlvr_plugin.runs.training.updates import GuardedUpdates
+from dlvr_plugin.runs.training.updates import BalanceMonitor, GuardedUpdates
 from dlvr_plugin.stored.states import had_unfitted_losses, upgrade_state
 from dlvr_plugin.weights.held_losses import log_kept
 from dlvr_plugin.weights.training_state import add_validation, remove_old_states, remove_state
@@ -47,8 +44,8 @@ DIVERGENCE_ADVICE = (
 class Safeguards:
     """Resumes a model, guards its updates, and saves it before the run stops. All processes must call each method.
 
-    ``model`` and its ``graph`` must be newly built, and ``state`` is the training state to resume from. This object
-    advances ``position``, and takes the seeds from ``order``.
+    ``model`` must be newly built, and ``state`` is the training state to resume from. This object advances
+    ``position``, and takes the seeds from ``order``.
 
     Attributes:
         stop_request: The stop signals. The loop sets it.
@@ -60,7 +57,6 @@ class Safeguards:
         self,
         model: Any,
         *,
-        graph: StepGraph,
         options: RunOptions,
         given: GivenOptions,
         position: Position,
@@ -71,7 +67,7 @@ class Safeguards:
         self.stop_request, self.logger = StopRequest(), get_root_logger()
         self.tb_logger: Any = None
         self._save_model, self._balance, self._phase = model.save, BalanceMonitor(), ''
-        self._graph = graph
+        self._sample_names: list[Any] = []
         self._index, self._shared = 0, torch.Generator()  # of the current batch
         self._setups, self._tensor_names = describe_optimizers(model), dict[Any, str]()
         name_tensors(model, self._tensor_names)
@@ -79,13 +75,8 @@ class Safeguards:
         self.resume_result = self._resume(state) if state else None
         # Before the networks are compiled. Custom code may replace a NaN before it is used.
         is_known = all(map(is_known_code, (type(model), *networks_of(model, 'gtd').values())))
-        is_on_gpu = model.device.type == 'cuda'
-        why_waiting = why_each_step_waits(model) if is_on_gpu else None
-        runs_ahead = is_on_gpu and not why_waiting
-        if (channels_last := options.channels_last) is None:  # custom code may call view on the generator's output
-            channels_last = runs_ahead and type(model.net_g).__name__ in FASTER_IN_CHANNELS_LAST
         self.precision = Precision(
-            model, amp=options.amp, channels_last=channels_last, compiled=options.networks_to_compile
+            model, amp=options.amp, channels_last=options.channels_last, compiled=options.networks_to_compile
         )
         if options.amp:
             self.logger.info(f'Training with mixed precision ({options.amp}).')
@@ -98,13 +89,8 @@ class Safeguards:
             max_norms={'g': options.grad_clip_g, 't': options.grad_clip_t},
             max_offset=None if is_allowed(model.opt, 'large_offsets') else options.divergence.max_offset,
             scalers=self.precision.scalers,
-            runs_ahead=runs_ahead,
         )
-        if reason := why_no_graph(model, options) if runs_ahead else why_waiting:
-            log_no_graph(reason)
-        if runs_ahead:
-            graph.start(self.updates, may_capture=not reason)
-        name = self.updates.check.tensors.corrupt_at_start
+        name = self.updates.tensors.corrupt_at_start
         reject_together(
             model.opt, [Mistake('non_finite_weights', self._describe_corrupt(name, state), is_known)] if name else []
         )
@@ -190,8 +176,7 @@ class Safeguards:
         """Advance the iteration counter, remember the names of the samples, and log a new training phase."""
         self.position.current_iter += 1
         names = (each.get('key', each.get('lq_path')) for each in batches if isinstance(each, Mapping))
-        samples = ', '.join(str(name) for each in names if isinstance(each, (list, tuple)) for name in each)
-        self.updates.check.place = f'iteration {self.position.current_iter} (samples {samples})'
+        self._sample_names = [name for each in names if isinstance(each, (list, tuple)) for name in each]
         has_phases = isinstance(self.model, HasPhases) and callable(self.model.phase)
         phase = self.model.phase(self.position.current_iter) if has_phases else ''
         if phase != self._phase:
@@ -206,23 +191,22 @@ class Safeguards:
     @contextmanager
     def stepping(self) -> Iterator[None]:
         """Guard the model's ``feed_data`` and ``optimize_parameters`` on the current batch, together or one by one."""
-        with sharing(self._shared), self.naming_operators(), self.updates.batch(self._index), self._graph.stepping():
+        with sharing(self._shared), self.naming_operators(), self.updates.batch(self._index):
             yield
 
     def describe_divergence(self, error: DivergenceError) -> str:
         """Return a sentence with the iteration, the samples and the cause."""
-        place = self.updates.check.place or f'iteration {self.position.current_iter}'
-        return f'Training diverged at {place}: {error}.'
+        samples = ', '.join(map(str, self._sample_names))
+        return f'Training diverged at iteration {self.position.current_iter} (samples {samples}): {error}.'
 
     def complete_log(self, losses: Mapping[str, Any]) -> dict[str, Any]:
         """Add the parts of the losses, the gradient norms and the offsets, and warn if T no longer learns."""
-        self.updates.check.catch_up()
         log_learning_rates(self.tb_logger, self.model, self.position.current_iter)
         values = {**losses, **loss_values(self.model, across_processes=True)}
-        values.update({f'grad_norm_{letter}': float(norm) for letter, norm in self.updates.results.grad_norms.items()})
-        if (offset := self.updates.results.offset) is not None:
-            values['dcn_offset'] = float(offset)
-        is_generator_fixed = 'g' not in self.updates.results.grad_norms
+        values.update({f'grad_norm_{letter}': float(norm) for letter, norm in self.updates.grad_norms.items()})
+        if self.updates.offset is not None:
+            values['dcn_offset'] = float(self.updates.offset)
+        is_generator_fixed = 'g' not in self.updates.grad_norms
         if advice := self._balance.advice(self.position.current_iter, values, is_generator_fixed=is_generator_fixed):
             self.logger.warning(advice)
         return values
@@ -237,7 +221,6 @@ class Safeguards:
     def validating(self) -> Iterator[None]:
         """Validate in float32, and save the run if the validation stops or fails."""
         self._check_tensors()  # val.keep_best saves the generator
-        self._graph.release()
         try:
             with self.precision.suspended(), self.naming_operators():
                 yield
@@ -302,8 +285,7 @@ class Safeguards:
 
     def agree_on_tensors(self) -> None:
         """Raise DivergenceError in all processes if any has a tensor that is not finite. Their buffers can differ."""
-        self.updates.check.catch_up()
-        if name := next(filter(None, gather(self.updates.check.tensors.find_problem())), None):
+        if name := next(filter(None, gather(self.updates.tensors.find_problem())), None):
             raise DivergenceError(f'{name} has become NaN or infinite')
 
     def _check_tensors(self) -> None:
@@ -311,8 +293,7 @@ class Safeguards:
 
         This does not wait for the other processes, because a failed validation or a custom model may use only one.
         """
-        self.updates.check.catch_up()
-        if name := self.updates.check.tensors.find_problem():
+        if name := self.updates.tensors.find_problem():
             raise DivergenceError(f'{name} has become NaN or infinite')
 
     def _flush_log(self) -> None:

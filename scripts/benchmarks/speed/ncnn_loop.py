@@ -7,9 +7,9 @@ It imports neither PyTorch nor this package, so that it starts as quickly as a d
 
 import sys
 
+import av
 import ncnn
 import numpy as np
-from plain_loop import transcode
 
 
 def load(model: str, threads: int) -> ncnn.Net:
@@ -30,11 +30,18 @@ def upscale(net: ncnn.Net, image: np.ndarray) -> np.ndarray:
 
 
 def main(source: str, target: str, model: str, threads: str, height: str = '') -> None:
-    """Upscale every frame on the CPU."""
+    """Upscale every frame on the CPU, and encode the result with the default settings of ``dlvr restore``."""
     net = load(model, int(threads))
-    transcode(
-        source, target, lambda x: (upscale(net, x).clip(0, 1) * 255 + 0.5).astype(np.uint8).transpose(1, 2, 0), height
-    )
+    with av.open(source) as reader, av.open(target, 'w') as writer:
+        stream = writer.add_stream('libx264', rate=25, options={'crf': '12', 'preset': 'medium'})
+        for index, frame in enumerate(reader.decode(video=0)):
+            restored = upscale(net, frame.to_ndarray(format='rgb24'))
+            image = (restored.clip(0, 1) * 255 + 0.5).astype(np.uint8).transpose(1, 2, 0)
+            if index == 0:
+                stream.height = int(height or image.shape[0])  # PyAV resizes the frames to the size of the stream
+                stream.width = round(image.shape[1] * stream.height / image.shape[0] / 2) * 2
+            writer.mux(stream.encode(av.VideoFrame.from_ndarray(np.ascontiguousarray(image), format='rgb24')))
+        writer.mux(stream.encode(None))
 
 
 if __name__ == '__main__':

@@ -3,8 +3,7 @@
 All variants restore the same video with the same encoder settings, each in its own process, and the time includes
 start-up. They alternate in each round, and the speedup is in CPU time, which other programs disturb less.
 The network is a Compact model (SRVGGNetCompact, x4) with random weights, and --steady alone selects the default model.
-The ncnn loop is skipped unless the package ncnn is installed. With --device cuda, the baseline is a plain PyTorch loop,
-and the speedup is in wall-clock time.
+The ncnn loop is skipped unless the package ncnn is installed.
 """
 
 import argparse
@@ -28,7 +27,7 @@ from stock_step import hardware
 
 from dlvr_plugin.archs.spec import find_arch
 
-NCNN, TORCH = 'ncnn loop', 'torch loop'
+NCNN = 'ncnn loop'
 VARIANTS = (
     '--model compact.pth --engine torch',
     '--model compact.pth --engine openvino',
@@ -75,26 +74,14 @@ def write_compact(folder: Path, num_conv: int) -> None:
     (folder / 'compact.bin').write_bytes(content)
 
 
-def measure(
-    variant: str, folder: Path, threads: int, height: int | None = None, device: str = 'cpu'
-) -> tuple[float, float, float]:
+def measure(variant: str, folder: Path, threads: int, height: int | None = None) -> tuple[float, float, float]:
     """Restore clip.mp4 in a new process, and return the seconds, the peak memory in MiB and the CPU seconds."""
     (folder / 'out.mp4').unlink(missing_ok=True)
-    words = [
-        '-m',
-        'dlvr_plugin.cli',
-        'restore',
-        'clip.mp4',
-        '-o',
-        'out.mp4',
-        '--devices',
-        device,
-        *shlex.split(variant),
-    ]
+    words = ['-m', 'dlvr_plugin.cli', 'restore', 'clip.mp4', '-o', 'out.mp4', '--devices', 'cpu', *shlex.split(variant)]
     words += ['--height', str(height)] if height else []
-    if variant in (NCNN, TORCH):
+    if variant == NCNN:
         words = [
-            str(Path(__file__).resolve().with_name(f'{variant.replace(" ", "_")}.py')),
+            str(Path(__file__).resolve().with_name('ncnn_loop.py')),
             'clip.mp4',
             'out.mp4',
             'compact',
@@ -134,10 +121,9 @@ def main() -> None:
     )
     add_measurement(parser, rounds=3)
     args = parser.parse_args()
+    if args.device != 'cpu':
+        parser.error('This benchmark only supports --device cpu.')
     variants = [*([NCNN] if importlib.util.find_spec('ncnn') else []), *args.variants]
-    if is_on_gpu := args.device == 'cuda':
-        variants = [TORCH, *(each for each in args.variants if 'openvino' not in each)]
-    clock = 0 if is_on_gpu else 2
     size = args.height // 2 * 2, round(args.height * 8 / 9) * 2
     runs: dict[str, list[tuple[float, float, float]]] = {variant: [] for variant in variants}
     figures: dict[str, object] = {'seconds_and_mib': runs}
@@ -147,13 +133,13 @@ def main() -> None:
         make_clip(folder / 'clip.mp4', args.frames, size, hold=args.hold)
         for index in range(args.rounds):
             for variant in variants if index % 2 == 0 else variants[::-1]:
-                runs[variant].append(measure(variant, folder, args.threads, args.output_height, args.device))
+                runs[variant].append(measure(variant, folder, args.threads, args.output_height))
         print(
-            f'{hardware(args.device)}, {args.threads} threads, {args.rounds} rounds, '
+            f'{hardware("cpu")}, {args.threads} threads, {args.rounds} rounds, '
             f'{args.frames} frames of {size[1]}x{size[0]}'
         )
         for variant, each in runs.items():
-            ratios = [first[clock] / own[clock] for first, own in zip(runs[variants[0]], each, strict=True)]
+            ratios = [first[2] / own[2] for first, own in zip(runs[variants[0]], each, strict=True)]
             print(
                 f'{variant:40} {args.frames / statistics.median(run[0] for run in each):6.3f} frames/s, '
                 f'{statistics.median(run[2] for run in each) / args.frames:5.2f} CPU s/frame, '
@@ -162,7 +148,7 @@ def main() -> None:
             )
         for count in () if args.no_memory else MEMORY_FRAMES:
             make_clip(folder / 'clip.mp4', count, MEMORY_SIZE)
-            figures[f'peak_mib_{count}'] = peak = measure(variants[-1], folder, args.threads, device=args.device)[1]
+            figures[f'peak_mib_{count}'] = peak = measure(variants[-1], folder, args.threads)[1]
             print(f'peak memory for {count} frames of {MEMORY_SIZE[1]}x{MEMORY_SIZE[0]}: {peak:.0f} MiB')
     if args.json:
         write_json(args.json, figures)

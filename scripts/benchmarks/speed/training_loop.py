@@ -1,155 +1,208 @@
-"""Time whole training loops on one GPU: the plugin with its included option files, and unpatched BasicSR.
+"""Benchmark complete training loops: BasicSR with a pixel loss vs. the plugin's alternating training.
 
-The plugin reads a synthetic stand-in for REDS at 720p. BasicSR reads frames that already have the size of the crops,
-with more workers, so that decoding does not limit it. All networks have random weights. Each run is a process of its
-own. They start together, which takes about 2 GiB of memory per run, and are then timed one at a time.
+BasicSR trains EDVRModel in float32 with its own script and without the plugin, reading a PNG LMDB with its REDS
+dataset. The plugin trains G and T in alternation on a raw LMDB of the same frames. Each run uses a separate process,
+and the runs alternate in each round. Seconds per iteration are computed from the timestamps in the training log.
 """
 
 import argparse
-import json
+import itertools
 import os
 import re
+import statistics
 import subprocess
 import sys
-import tempfile
-from collections.abc import Iterator
-from contextlib import ExitStack
+from datetime import datetime
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
-import torch
 import yaml
-from arguments import output_file, write_json
-from reds_stand_in import CLIPS, read_options, write_clips, write_datasets, write_weights
-from stock_step import hardware, make_framework_importable
+from arguments import output_file, positive, write_json
+from loader import make_data
+from stock_step import NETWORK_G, OPTIMIZER, hardware, make_framework_importable
 
-EDVR, MIXED = 'train_EDVR_M_x4_SR_REDS4_DiscriminativeSpace', 'train_EDVR_M_x4_SR_REDS4_mixed_losses'
-BASICVSR = 'train_BasicVSR_x4_SR_REDS_DiscriminativeSpace'
-VGG = {'type': 'PerceptualLoss', 'layer_weights': {'conv5_4': 1}, 'vgg_type': 'vgg19'}  # as in BasicSR's GAN files
-ROWS: dict[str, tuple[str, dict[str, int]]] = {  # the option file, and the changes to its dataset
-    'EDVR-M, batch 4': (EDVR, {}),
-    'EDVR-M, batch 32': (EDVR, {'batch_size_per_gpu': 32, 'num_worker_per_gpu': 12}),
-    'BasicVSR': (BASICVSR, {}),
-    'Mixing': (MIXED, {}),
-    'EDVR-M, batch 6 of 192 pixels': (EDVR, {'batch_size_per_gpu': 6, 'gt_size': 192}),
-    'BasicVSR, 3 clips of 9 frames': (BASICVSR, {'batch_size_per_gpu': 3, 'num_frame': 9, 'gt_size': 192}),
-}
-COLUMNS: dict[str, tuple[str, dict[str, Any]]] = {  # the loop of timed_loop.py, and the changes to the section train
-    'BasicSR': ('stock', {}),
-    'BasicSR, bf16, compiled': ('stock compiled', {}),
-    'plugin': ('script', {}),
-    'plugin, no graph': ('script', {'cuda_graph': False}),
-    'plugin, bf16': ('script', {'amp': 'bf16'}),
-    'plugin, bf16, no graph': ('script', {'amp': 'bf16', 'cuda_graph': False}),
-    'plugin, only T': ('script', {'init_t_iters': 100000}),
-    'dlvr train': ('dlvr', {}),
+STOCK = 'framework'
+# Overrides of the train section for each variant.
+RUNS: dict[str, dict[str, Any]] = {
+    STOCK: {},
+    'ours': {},
+    'ours, bf16': {'amp': 'bf16'},
+    'ours, bf16, channels_last': {'amp': 'bf16', 'channels_last': True},
+    'ours, bf16, compiled': {'amp': 'bf16', 'compile': ['net_g', 'net_t']},
 }
 
 
-class Run(NamedTuple):
-    """One cell of the table."""
+def make_options(run: str, args: argparse.Namespace) -> dict[str, Any]:
+    """Return the training options for one of the benchmarked training setups."""
+    codec = 'png' if run == STOCK else 'raw'
+    dataset = {
+        'name': 'benchmark',
+        'dataroot_gt': str(args.data / f'gt_{codec}.lmdb'),
+        'dataroot_lq': str(args.data / f'lq_{codec}.lmdb'),
+        'io_backend': {'type': 'lmdb'},
+        'num_frame': 5,
+        'gt_size': 4 * args.lq_size,
+        'interval_list': [1],
+        'random_reverse': False,
+        'use_hflip': True,
+        'use_rot': True,
+        'num_worker_per_gpu': args.workers,
+        'batch_size_per_gpu': args.batch,
+        'dataset_enlarge_ratio': 1000,
+    }
+    if args.device == 'cuda':
+        dataset |= {'prefetch_mode': 'cuda', 'pin_memory': True}
+    train: dict[str, Any] = {
+        'optim_g': dict(OPTIMIZER),
+        'scheduler': {'type': 'MultiStepLR', 'milestones': [1000000]},
+        'total_iter': args.iterations,
+        'warmup_iter': -1,
+        'pixel_opt': {'type': 'CharbonnierLoss', 'loss_weight': 1.0, 'reduction': 'mean'},
+    }
+    opt: dict[str, Any] = {
+        'name': re.sub(r'\W+', '_', run),
+        'model_type': 'EDVRModel',
+        'scale': 4,
+        'num_gpu': int(args.device == 'cuda'),
+        'manual_seed': 0,
+        'datasets': {'train': dataset},
+        'network_g': dict(NETWORK_G),
+        'path': {'pretrain_network_g': None, 'strict_load_g': True, 'resume_state': None},
+        'train': train,
+        'logger': {'print_freq': args.print_freq, 'save_checkpoint_freq': 10**9, 'use_tb_logger': False},
+        'dist_params': {'backend': 'nccl', 'port': 29500},
+    }
+    if run == STOCK:
+        meta_file = str(args.data / 'gt_png.lmdb' / 'meta_info_clips.txt')
+        dataset |= {'type': 'REDSDataset', 'meta_info_file': meta_file, 'val_partition': 'REDS4', 'test_mode': False}
+        dataset |= {'dataroot_flow': None, 'use_shuffle': True}
+        return opt
+    dataset |= {'type': 'ClipDataset'}
+    opt |= {'model_type': 'DiscriminativeSpaceModel', 'host_model': 'EDVRModel', 'network_t': {'type': 'LossNetT'}}
+    train |= {'optim_t': dict(OPTIMIZER), 'init_t_iters': 0, 'discriminative_opt': {}, **RUNS[run]}
+    return opt
 
-    name: str
-    loop: str
-    opt: dict[str, Any]
 
+def train(run: str, option_file: str, root: Path) -> None:
+    """Train with either BasicSR's pipeline or the plugin's."""
+    if run != STOCK:
+        from dlvr_plugin.train import main as train_ours
 
-def _as_stock(opt: dict[str, Any]) -> None:
-    """Replace the plugin's classes. The mixed losses become VGG19, and the paper's method only a pixel loss."""
-    train, data = opt['train'], opt['datasets']['train']
-    losses = {'pixel_opt': {'type': 'CharbonnierLoss'}} | ({'perceptual_opt': VGG} if 'perceptual_opt' in train else {})
-    kept = ('optim_g', 'scheduler', 'total_iter', 'warmup_iter', 'ema_decay', 'flow_lr_mul')
-    opt['train'] = {key: train[key] for key in kept if key in train} | losses
-    opt['model_type'] = opt.pop('host_model', opt['model_type'])
-    folder = f'crops_{data["gt_size"]}'
-    data.update(dataroot_gt=f'{folder}/GT', dataroot_lq=f'{folder}/LQ', io_backend={'type': 'disk'}, pin_memory=True)
-    data['num_worker_per_gpu'] = min(data['num_worker_per_gpu'] + 2, os.cpu_count())
-    if opt['model_type'] == 'EDVRModel':
-        data.update(type='REDSDataset', dataroot_flow=None)
-
-
-def list_runs(pattern: str) -> Iterator[Run]:
-    """Yield the runs whose name, ``ROW: COLUMN``, matches a regular expression."""
-    for row, (file, data) in ROWS.items():
-        for column, (loop, train) in COLUMNS.items():
-            opt, name = read_options(file), f'{row}: {column}'
-            if not re.fullmatch(pattern, name) or ('init_t_iters' in train and 'init_t_iters' not in opt['train']):
-                continue
-            opt.pop('val', None), opt['datasets'].pop('val', None)
-            opt.update(name=re.sub(r'\W+', '_', name), num_gpu=int(torch.cuda.is_available()))
-            opt['datasets']['train'] |= data
-            opt['train'] |= {'total_iter': 130000} | ({'init_t_iters': 0} if 'network_t' in opt else {}) | train
-            opt['logger']['save_checkpoint_freq'] = 5000
-            opt['path']['pretrain_network_g'] = f'{opt["network_g"]["type"]}.pth'
-            opt['network_g'] |= {'spynet_path': None} if 'spynet_path' in opt['network_g'] else {}
-            if loop.startswith('stock'):
-                _as_stock(opt)
-            yield Run(name, loop, opt)
-
-
-def prepare(runs: list[Run], root: Path) -> None:
-    """Write the data and the weights that the runs need, unless they exist."""
+        os.environ['DLVR_ROOT'] = str(root)
+        sys.exit(train_ours(['-opt', option_file]))
     make_framework_importable()
-    if not (root / 'datasets').exists():
-        write_datasets(root)
-    for _, loop, opt in runs:
-        data = opt['datasets']['train']
-        if loop.startswith('stock') and not (gt := root / data['dataroot_gt']).exists():
-            write_clips(gt, root / data['dataroot_lq'], (data['gt_size'],) * 2, CLIPS)
-        if not (weights := root / opt['path']['pretrain_network_g']).exists():
-            write_weights(opt['network_g'], weights)
+    from basicsr.train import train_pipeline
+
+    sys.argv = [sys.argv[0], '-opt', option_file]
+    train_pipeline(str(root))
 
 
-def measure(runs: list[Run], root: Path, seconds: float, script: Path) -> Iterator[tuple[str, dict[str, Any]]]:
-    """Yield the name and the figures of each run. A failed run has its last lines of output as ``error``."""
-    with ExitStack() as stack:
-        started = []
-        for name, loop, opt in runs:
-            (file := root / f'{opt["name"]}.yml').write_text(yaml.safe_dump(opt), encoding='utf-8')
-            log = stack.enter_context(file.with_suffix('.log').open('w+', encoding='utf-8'))
-            streams: dict[str, Any] = {'stdin': subprocess.PIPE, 'stdout': subprocess.PIPE, 'stderr': log, 'text': True}
-            command = [sys.executable, script, loop, file, str(seconds)]
-            process = subprocess.Popen(command, cwd=root, env=os.environ | {'DLVR_ROOT': str(root)}, **streams)
-            stack.callback(process.kill)
-            started.append((name, process, log))
-        for _, process, _ in started:
-            next((line for line in process.stdout if line.startswith('ready')), None)
-        for name, process, log in started:
-            output = process.communicate('\n')[0]
-            log.seek(0)
-            lines = [line for line in output.splitlines() if line.startswith('{')]
-            yield name, json.loads(lines[-1]) if lines else {'error': log.read()[-2000:]}
+def seconds_between_lines(log: str, print_freq: int, skip: int) -> list[float]:
+    """Return the seconds per iteration between consecutive log lines, ignoring the first ``skip`` iterations."""
+    found = re.findall(r'^(\S+ \S+) INFO: \[.*?iter:\s*([\d,]+), lr', log, re.MULTILINE)
+    lines = [(datetime.strptime(when, '%Y-%m-%d %H:%M:%S,%f'), int(number.replace(',', ''))) for when, number in found]
+    times = [when for when, number in lines if number >= skip]
+    return [(b - a).total_seconds() / print_freq for a, b in itertools.pairwise(times)]
 
 
-def describe(name: str, results: dict[str, dict[str, Any]]) -> str:
-    """Return a line of the table: the median and the range of three rounds, the speedup and the reserved memory."""
-    figures, stock = results[name], results.get(f'{name.partition(":")[0]}: BasicSR', {})
-    if 'error' in figures:
-        return f'{name} has failed:\n{figures["error"]}'
-    low, median, high = figures['ms']
-    speedup = f'{stock["ms"][1] / median:5.2f}x' if 'ms' in stock else ''
-    return f'{name:56}{median:8.2f} ms ({low:.2f} to {high:.2f}) {speedup} {figures["gib"]:6.2f} GiB'
+def measure(run: str, args: argparse.Namespace, number: int) -> list[float]:
+    """Train in a separate process and return the seconds per iteration."""
+    root = args.data / 'runs' / f'{number}'
+    root.mkdir(parents=True, exist_ok=True)
+    opt = make_options(run, args)
+    option_file = root / f'{opt["name"]}.yml'
+    option_file.write_text(yaml.safe_dump(opt))
+    command = [sys.executable, __file__, '--run', run, '--option-file', str(option_file), '--data', str(root)]
+    done = subprocess.run(command, capture_output=True, text=True)
+    if done.returncode:
+        raise SystemExit(f'{run} failed with exit code {done.returncode}:\n{(done.stdout + done.stderr)[-4000:]}')
+    seconds = seconds_between_lines(done.stdout + done.stderr, args.print_freq, args.skip)
+    print(f'round {number + 1}: {run}: {statistics.median(seconds):.4f} s per iteration', file=sys.stderr)
+    return seconds
 
 
 def main() -> None:
     """Run the benchmark, print a table, and optionally save the results as JSON."""
+    project = Path(__file__).resolve().parents[3]
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    text = f'regular expression for "ROW: COLUMN" (default: %(default)s). Rows: {list(ROWS)}. Columns: {list(COLUMNS)}'
-    parser.add_argument('runs', nargs='?', default='.*: (BasicSR|plugin|plugin, bf16)', help=text)
-    parser.add_argument('--seconds', type=float, default=1.5, help='duration of each timing (default: %(default)s)')
+    parser.add_argument(
+        '--source',
+        type=Path,
+        default=project / 'datasets/clips',
+        help='folder of video clips to generate the training data from (default: datasets/clips)',
+    )
+    parser.add_argument(
+        '--data', type=Path, default=project / 'datasets/benchmark_loader', help='folder for the generated LMDBs'
+    )
+    parser.add_argument(
+        '--clips', type=positive, default=3, help='number of 100-frame clips to generate for the benchmark (default: 3)'
+    )
+    parser.add_argument(
+        '--device', choices=('cpu', 'cuda'), default='cuda', help='device to train on (default: %(default)s)'
+    )
+    parser.add_argument('--batch', type=positive, default=32, help='batch size (default: %(default)s)')
+    parser.add_argument(
+        '--lq-size',
+        type=positive,
+        default=32,
+        help='height and width of the low-quality training patches in pixels (default: %(default)s)',
+    )
+    parser.add_argument('--workers', type=int, default=8, help='number of data loader workers (default: %(default)s)')
+    parser.add_argument(
+        '--iterations', type=positive, default=300, help='number of training iterations per run (default: %(default)s)'
+    )
+    parser.add_argument(
+        '--skip',
+        type=int,
+        default=100,
+        help='number of warm-up iterations to exclude from timing (default: %(default)s)',
+    )
+    parser.add_argument(
+        '--print-freq',
+        type=positive,
+        default=20,
+        help='logging interval in iterations; timings are computed from the log timestamps (default: %(default)s)',
+    )
+    parser.add_argument(
+        '--rounds', type=positive, default=1, help='number of times to repeat each training run (default: %(default)s)'
+    )
+    parser.add_argument(
+        '--runs',
+        nargs='+',
+        choices=RUNS,
+        default=list(RUNS),
+        help='training setups to benchmark; "framework" is unmodified BasicSR and "ours" is the plugin (default: all)',
+    )
     parser.add_argument('--json', type=output_file, help='save the results to this JSON file')
-    args, results = parser.parse_args(), {}
-    if not torch.cuda.is_available():
-        parser.error('This benchmark requires an NVIDIA GPU. For a CPU, run step.py.')
-    if not (runs := list(list_runs(args.runs))):
-        parser.error(f'{args.runs} matches no run. See --help for the names.')
-    print(machine := f'{hardware("cuda")}, PyTorch {torch.__version__}, {os.cpu_count()} cores')
-    with tempfile.TemporaryDirectory() as folder:
-        prepare(runs, Path(folder))
-        for name, results[name] in measure(runs, Path(folder), args.seconds, Path(__file__).with_name('timed_loop.py')):
-            print(describe(name, results), flush=True)
+    parser.add_argument('--run', choices=RUNS, help=argparse.SUPPRESS)
+    parser.add_argument('--option-file', help=argparse.SUPPRESS)
+    args = parser.parse_args()
+    if args.run:
+        train(args.run, args.option_file, args.data)
+        return
+    if not args.source.is_dir():
+        parser.error(f'{args.source} is not a folder. Pass a folder of clips with --source.')
+    if args.iterations < args.skip + 3 * args.print_freq:
+        parser.error(
+            f'--iterations must be at least {args.skip + 3 * args.print_freq} for the given --skip and '
+            f'--print-freq, got {args.iterations}. Timing requires two log lines after the warm-up.'
+        )
+    make_data(args.data, args.source, args.clips)
+    seconds: dict[str, list[float]] = {run: [] for run in args.runs}
+    for number in range(args.rounds):
+        for run in args.runs:
+            seconds[run] += measure(run, args, number)
+    medians = {run: statistics.median(values) for run, values in seconds.items()}
+    speeds = {run: medians[STOCK] / value for run, value in medians.items()} if STOCK in medians else {}
+    print(f'{"":28}{"s/iter":>10}{"samples/s":>12}{"speed":>8}')
+    for run, value in medians.items():
+        speed = f'{speeds[run]:8.2f}' if run in speeds else ''
+        print(f'{run:28}{value:10.4f}{args.batch / value:12.1f}{speed}')
+    figures = {'seconds': medians, 'speeds': speeds, 'batch': args.batch, 'rounds': args.rounds}
+    figures |= {'workers': args.workers, 'hardware': hardware(args.device)}
+    print(f'{figures["hardware"]}; batch {args.batch}, {args.workers} data workers, {args.rounds} rounds')
     if args.json:
-        write_json(args.json, {'runs': results, 'hardware': machine})
+        write_json(args.json, figures)
 
 
 if __name__ == '__main__':

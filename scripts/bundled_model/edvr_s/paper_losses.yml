@@ -3,21 +3,6 @@
 # The paper's settings, with separate batch statistics and nearly gray initial filters in T.
 replication: {file: train_EDVR_S_replication.yml, iterations: 50000, score_every: 5000}
 
-# The same with the paper's whole schedule and crop size, which requires a GPU.
-whole_schedule:
-  file: train_EDVR_S_replication.yml
-  iterations: 130000
-  changes:
-    - train:init_t_iters=100000
-    - datasets:train:gt_size=128
-    - datasets:train:batch_size_per_gpu=16
-    - datasets:train:num_worker_per_gpu=12
-    - datasets:train:dataset_enlarge_ratio=200
-    - logger:save_checkpoint_freq=10000
-    - logger:keep_last=3
-    - val=~
-  score_every: 10000
-
 # edvr-s-joint, which has T's default settings and a batch of 1. The initial phase of T is a separate run, so that the
 # variants below get the same T and the same samples.
 recipe_t:

@@ -11,7 +11,7 @@ from basicsr.utils.registry import DATASET_REGISTRY
 from dlvr_plugin import train as train_command
 from dlvr_plugin.archs import LossNetT
 from dlvr_plugin.data import ClipDataset
-from dlvr_plugin.runs.training.balance import BalanceMonitor
+from dlvr_plugin.runs.training.updates import BalanceMonitor
 from tests.helpers import as_adversarial, as_host_model, tiny_options, write_options
 from tests.runs.training.runs import finish, start_together
 

@@ -52,7 +52,7 @@ def test_gradient_accumulation_matches_single_large_batch(host_model, is_adversa
         step(*accumulated[:2], batches, iteration)
         for letter in ('g', 't'):
             torch.testing.assert_close(
-                whole[1].results.grad_norms[letter], accumulated[1].results.grad_norms[letter], rtol=1e-4, atol=0
+                whole[1].grad_norms[letter], accumulated[1].grad_norms[letter], rtol=1e-4, atol=0
             )
     for one, other in zip(parameters(whole[0]), parameters(accumulated[0]), strict=True):
         torch.testing.assert_close(one, other, rtol=0, atol=2e-4)  # Adam amplifies rounding errors in small gradients
@@ -67,7 +67,7 @@ def test_gradient_norm_is_recorded_and_clipped():
 
     model.optimizer_t.register_step_pre_hook(look)
     step(model, updates, [sample()])
-    assert updates.results.grad_norms['t'] > 1e-2
+    assert updates.grad_norms['t'] > 1e-2
     assert [float(norm) for norm in seen] == [pytest.approx(1e-3, rel=1e-3)]
 
 
@@ -82,9 +82,7 @@ def test_mixed_precision_is_close_to_float32(amp, is_adversarial):
     assert not torch.equal(plain[0].output, half[0].output)
     torch.testing.assert_close(plain[0].output, half[0].output, rtol=0, atol=0.02)
     for letter in ('g', 't'):
-        torch.testing.assert_close(
-            plain[1].results.grad_norms[letter], half[1].results.grad_norms[letter], rtol=0.1, atol=0
-        )
+        torch.testing.assert_close(plain[1].grad_norms[letter], half[1].grad_norms[letter], rtol=0.1, atol=0)
     log = [model.get_current_log() for model, _, _ in (plain, half)]
     assert log[0].keys() == log[1].keys()
     assert log[0]['l_t_real'] == pytest.approx(log[1]['l_t_real'], rel=0.05)
@@ -136,9 +134,7 @@ def test_compiled_networks_match_eager_networks():
     torch.testing.assert_close(plain[0].output, compiled[0].output, rtol=1e-4, atol=1e-5)
     assert [*plain[0].net_g.state_dict()] == [*compiled[0].net_g.state_dict()]
     for letter in ('g', 't'):
-        torch.testing.assert_close(
-            plain[1].results.grad_norms[letter], compiled[1].results.grad_norms[letter], rtol=1e-3, atol=0
-        )
+        torch.testing.assert_close(plain[1].grad_norms[letter], compiled[1].grad_norms[letter], rtol=1e-3, atol=0)
 
 
 @pytest.mark.slow
