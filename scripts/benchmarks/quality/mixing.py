@@ -95,6 +95,7 @@ def train(name: str, seed: int, args: argparse.Namespace) -> Path:
             raise InvalidValueError(f'The run {name} requires --{source.replace("_", "-")}. See --help.')
     opt = yaml.safe_load(Path('options/published', run.get('file', generator['file'])).read_bytes())
     opt['train'] |= run.get('train', {})
+    opt['datasets']['train'] |= run.get('data', {})
     opt['train']['total_iter'] = generator.get('iterations', {}).get(name, opt['train']['total_iter'])
     opt |= {'name': folder.name, 'manual_seed': seed}
     check_origin(folder, [opt, hash_file(t_file)])

@@ -21,7 +21,7 @@ generators:  # the option file in options/published, its starting weights, and t
     validation: [defaults, faster, deblurring_t]
     test: [defaults, deblurring_t]
 
-# train replaces keys of the file's train section. t is the run or the flag that provides T.
+# train and data replace keys of the file's sections train and datasets.train. t is the run or the flag that provides T.
 runs:
   defaults: {}
   long: {train: {total_iter: 2400}}
@@ -41,3 +41,21 @@ runs:
   faster: {train: {optim_g: {type: Adam, lr: 4.0e-5, betas: [0.9, 0.99]}}}
   train_deblurring_t: {file: train_OVD_S_loss_network.yml}
   deblurring_t: {t: train_deblurring_t}
+
+  # Three changes to a learning T: its last layer at full scale, a higher learning rate, and AntialiasingLoss.
+  no_change:
+    data: &four {batch_size_per_gpu: 4}
+    train: &longer
+      total_iter: 2500
+      ema_decay: 0.998
+      perceptual_opt: &slow {type: DiscriminativeSpaceLoss, train_t: true, lr: 1.0e-5}
+  all_changes:
+    t: start_t
+    data: *four
+    train: &all
+      <<: *longer
+      pixel_opt: {type: CombinedLoss, losses: [{type: HuberLoss}, {type: AntialiasingLoss, loss_weight: 0.01}]}
+      perceptual_opt: &fast {type: DiscriminativeSpaceLoss, train_t: true, lr: 3.0e-5}
+  without_scale: {data: *four, train: *all}
+  without_rate: {t: start_t, data: *four, train: {<<: *all, perceptual_opt: *slow}}
+  without_antialiasing: {t: start_t, data: *four, train: {<<: *longer, perceptual_opt: *fast}}
