@@ -26,6 +26,7 @@ from dlvr_plugin.core import user_modules
 from dlvr_plugin.core.program import RUN_RESOURCES
 from dlvr_plugin.core.registries import REGISTRIES
 from dlvr_plugin.losses import loss_lookup
+from dlvr_plugin.method._runtime import calls
 from dlvr_plugin.metrics.spec import METRICS
 
 GLOBALS = (
@@ -34,6 +35,7 @@ GLOBALS = (
     (threading, 'excepthook'),
     (basicsr_logger, 'initialized_logger'),
     (patch, '_is_logged'),
+    (calls, 'WAITING'),
     (loss_lookup, '_fork_registry'),
     (user_modules, '_loaded'),
     (user_modules, '_added_paths'),

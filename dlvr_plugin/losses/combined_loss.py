@@ -1,5 +1,6 @@
 """A sum of losses that fits into one loss option of any model."""
 
+import inspect
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -79,13 +80,28 @@ class CombinedLoss(nn.Module):
         terms: list[Tensor | float] = []
         for index, (loss, weight) in enumerate(zip(self.losses, self.weights, strict=True)):
             args, kwargs = arguments_for('CombinedLoss', loss, inputs, options)
-            result = loss(*args, **kwargs)
-            terms.append(_weighted_sum(result, weight, f'losses[{index}] of CombinedLoss, {type(loss).__name__},'))
+            subject = f'losses[{index}] of CombinedLoss, {type(loss).__name__},'
+            try:
+                result = loss(*args, **kwargs)
+            except TypeError:
+                _check_signature(loss, args, kwargs, subject)
+                raise
+            terms.append(_weighted_sum(result, weight, subject))
         if not isinstance(total := sum(terms), Tensor):
             raise InvalidValueError('No loss in CombinedLoss returned a tensor. Give one of them a weight above 0.')
         if total.requires_grad:
             self.last_terms = [self.loss_weight * (x.detach() if isinstance(x, Tensor) else x) for x in terms]
         return as_scalar_loss(self.loss_weight * total)
+
+
+def _check_signature(loss: nn.Module, args: Sequence[Any], kwargs: Mapping[str, Any], subject: str) -> None:
+    try:
+        inspect.signature(loss.forward).bind(*args, **kwargs)
+    except TypeError as error:
+        raise InvalidTypeError(
+            f'{subject} does not accept the arguments of this call: {error}. Every entry gets all of them, such as a '
+            'mask. Move this loss to an option that the model calls with only the output and the ground truth.'
+        ) from None
 
 
 def _weighted_sum(result: Any, weight: float, subject: str) -> Tensor | float:

@@ -11,14 +11,16 @@ from torch import Tensor
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built, FieldsOf, annotations_of, check_arguments, check_value
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
-from dlvr_plugin.core.versions import uncompiled
+from dlvr_plugin.core.versions import autocast_disabled, uncompiled
+from dlvr_plugin.losses.frozen_t import checked_network
 from dlvr_plugin.losses.loss_network_file import build_loss_network
-from dlvr_plugin.losses.matching_loss import Features, MatchingLoss, Shift, check_architecture, checked_network
+from dlvr_plugin.losses.matching_loss import Features, MatchingLoss, Shift, check_architecture
 from dlvr_plugin.method._runtime.calls import note_call, warn_caller
 from dlvr_plugin.method._runtime.learning_t import LearningT
 from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching, total_loss
 from dlvr_plugin.method.paper.huber import Weight
+from dlvr_plugin.method.paper.joint_step import joint_step
 from dlvr_plugin.method.paper.loss_network import BNStatistics, JointPass
 from dlvr_plugin.method.recipes.bundled_t import BUNDLED_T
 
@@ -29,14 +31,14 @@ class DiscriminativeSpaceLoss(MatchingLoss):
     """The paper's content and relation losses, for any loss option of any model, and for plain PyTorch.
 
     The loss is the sum of ``ContentMatchingLoss`` and ``RelationMatchingLoss``. By default, the loss network T is
-    pretrained and frozen, and uses its running batch norm statistics.
+    pretrained and frozen, and uses its running batch norm statistics. T is part of ``state_dict()``, but not of
+    ``modules()`` or ``parameters()``, so the caller's initialization, optimizer, EMA and DDP wrapper ignore it.
 
     With ``train_t``, each call in training mode with gradients enabled also takes one Adam step for T, on the paper's
-    real and fake sequences. That T is excluded from ``parameters()``, so the caller's optimizer, EMA and DDP wrapper
-    ignore it. It runs in at least float32, on the device of the input. ``state_dict()`` contains T and its optimizer.
-    The attribute ``lr`` can be changed during a run. In both cases, the attribute ``net_t`` is T, which can be changed
-    or replaced. Without ``train_t``, an assigned T is frozen in place, so copy a T that another loss trains.
-    With it, an assigned T gets a new optimizer, and ``net_t.requires_grad_(False)`` turns the loss into a frozen one.
+    real and fake sequences. That T runs in at least float32, on the device of the input, and ``state_dict()`` also
+    contains its optimizer. The attribute ``lr`` can be changed during a run. In both cases, the attribute ``net_t`` is
+    T, which can be changed or replaced. Without ``train_t``, an assigned T is frozen in place, so copy a T that another
+    loss trains. With it, an assigned T gets a new optimizer, and ``net_t.requires_grad_(False)`` freezes the loss.
 
     Args:
         loss_weight: Weight of the loss. Use 1 with ``HuberLoss``, and 100 with an averaged L1 loss. In an option file,
@@ -66,7 +68,7 @@ class DiscriminativeSpaceLoss(MatchingLoss):
     """
 
     accepts_windows = True
-    said_no_window = said_eval = has_checked_range = False
+    said_no_window = said_eval = False
 
     def __init__(
         self,
@@ -132,7 +134,8 @@ class DiscriminativeSpaceLoss(MatchingLoss):
             A scalar tensor, which also unpacks as BasicSR's pair of a perceptual loss and a style loss.
 
         Raises:
-            InvalidValueError: If the arguments are swapped, their shapes differ, or a window has an even length.
+            InvalidValueError: If the arguments are swapped, their shapes differ, a window has an even length, or the
+                first ground truth is far outside [0, 1].
         """
         note_call(self)
         restored, truth = self._as_clips(output, gt)
@@ -160,36 +163,21 @@ class DiscriminativeSpaceLoss(MatchingLoss):
     def _learn(self, output: Tensor, gt: Tensor) -> Tensor:
         is_trainable = any(each.requires_grad for each in self.net_t.parameters())
         if is_trainable and self.training and torch.is_grad_enabled():
-            self._check_range(gt)
             shift, flip = self._shift_for(gt, spare=1)
             return self.learning(output, gt, match=self._loss_of_pass, shift=shift, flip=flip)
-        if (
-            is_trainable
-            and torch.is_grad_enabled()
-            and output.requires_grad
-            and self.learning.learner.is_untrained
-            and not self.said_eval
-        ):
+        dtype = self.learning.follow(output)
+        if not (is_trainable and torch.is_grad_enabled() and output.requires_grad):
+            return self.feature_loss(*self._frozen_features(output, gt))
+        if self.learning.learner.is_untrained and not self.said_eval:
             self.said_eval = True
             warn_caller(
                 f'{type(self).__name__} is in eval() mode, so its loss network does not learn despite train_t. Call '
                 'its train() method. For validation, use torch.no_grad().'
             )
-        self.learning.follow(output)
-        return self.feature_loss(*self._frozen_features(output, gt))
-
-    def _check_range(self, gt: Tensor) -> None:
-        """Warn if the first ground truth is far outside [0, 1]. Reading later ones would wait for the GPU."""
-        if self.has_checked_range or gt.is_meta or not gt.numel():
-            return
-        self.has_checked_range = True
-        lowest, highest = torch.stack(gt.aminmax()).tolist()
-        if lowest < -0.25 or highest > 2:
-            get_logger().warning(
-                f'{type(self).__name__} expects frames in [0, 1], but the ground truth ranges from {lowest:.3g} to '
-                f'{highest:.3g}. A learning T normalizes its input, so a wider range weakens its gradient relative to '
-                'the pixel loss. Rescale the frames for this loss, or multiply loss_weight by the width of their range.'
-            )
+        # The gradient is computed now, because a training call may update T before the caller's backward pass.
+        with autocast_disabled(output.device):
+            run_t = partial(self._frozen_features, gt=gt)
+            return joint_step(output.to(dtype), run_t, lambda each: {'': self.feature_loss(*each)}, lambda _: None)[0]
 
     def _loss_of_pass(self, joint: JointPass) -> Tensor:
         return self.feature_loss(joint.gen_features, [each.detach() for each in joint.gt_features])

@@ -1,17 +1,20 @@
 """The base of the three losses that compare frames in the features of a loss network T."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Annotated, Any
 
 import torch
-from torch import Tensor, nn
+from torch import Tensor
 
 from dlvr_plugin.core.declarations import NOT_EMPTY, NOT_NEGATIVE, POSITIVE, check_arguments
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.core.filesystem.regular_files import hash_file
+from dlvr_plugin.core.versions import is_compiling
+from dlvr_plugin.losses.frozen_t import FrozenTHolder
 from dlvr_plugin.losses.loss_network_file import build_loss_network
 from dlvr_plugin.losses.targets import around_center, check_floating, is_window_of, report_narrow_output
+from dlvr_plugin.method._runtime.calls import callers
 from dlvr_plugin.method._tensors.inputs import check_order
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching
 from dlvr_plugin.method.paper.huber import Weight
@@ -26,15 +29,6 @@ Shift = Annotated[int, NOT_NEGATIVE]
 Features = Sequence[Tensor]
 
 
-def checked_network(value: Any) -> Any:
-    """Return a value that is assigned to ``net_t``. Raise InvalidTypeError if it is not a module."""
-    if not isinstance(value, nn.Module):
-        raise InvalidTypeError(
-            f'net_t must be a loss network, got {value!r}. Pass a model name or a checkpoint as the argument path.'
-        )
-    return value
-
-
 def check_architecture(network_t: Any) -> None:
     """Raise InvalidTypeError unless the argument ``network_t`` is a mapping or None."""
     if not isinstance(network_t, Mapping | None):
@@ -44,18 +38,15 @@ def check_architecture(network_t: Any) -> None:
         )
 
 
-class MatchingLoss(nn.Module):
+class MatchingLoss(FrozenTHolder):
     """Holds T, and prepares the frames for it. ``DiscriminativeSpaceLoss`` describes the arguments.
 
     Attributes:
         defaulted: The names of the settings that the caller has left to their defaults.
-        frozen_digest: The SHA-256 hash of a frozen T's checkpoint, or None if T learns.
-        has_bundled_t: Whether that checkpoint is the bundled one.
     """
 
     loss_weight = 1.0
-    frozen_digest: str | None = None
-    has_bundled_t = False
+    has_checked_range = False
 
     def __init__(
         self, loss_weight: Weight, random_shift: Shift | None, flips: bool | None, matching: Mapping[str, Any]
@@ -71,13 +62,6 @@ class MatchingLoss(nn.Module):
     def __setstate__(self, state: dict[str, Any]) -> None:
         super().__setstate__(upgrade_matching_loss(state))
 
-    def __setattr__(self, name: str, value: Any) -> None:
-        # A T that the caller assigns is frozen too, and belongs to no checkpoint.
-        if name == 'net_t' and value is not self._modules.get(name):
-            checked_network(value).requires_grad_(False).eval()
-            self.frozen_digest, self.has_bundled_t = None, False
-        super().__setattr__(name, value)
-
     def _freeze(self, path: str | None, param_key: str | None, network_t: Mapping[str, Any] | None) -> None:
         check_architecture(network_t)
         if path is None and network_t:
@@ -85,22 +69,14 @@ class MatchingLoss(nn.Module):
                 'network_t requires a checkpoint to load, because an untrained T that stays frozen has no effect. Set '
                 'path, remove network_t, or use DiscriminativeSpaceLoss with train_t: true.'
             )
-        path = str(BUNDLED_T if path is None else path)
-        self.net_t = build_loss_network(path, param_key, network_t)
-        self.frozen_digest, self.has_bundled_t = hash_file(resolve_weights(path)), is_bundled(path)
+        file = str(BUNDLED_T if path is None else path)
+        self.net_t, self.frozen_path = build_loss_network(file, param_key, network_t), path and file
+        self.frozen_digest, self.has_bundled_t = hash_file(resolve_weights(file)), is_bundled(file)
 
     def _set_matching(self, matching: Mapping[str, Any]) -> None:
         num_layers, layers = self.net_t.num_layers, matching.get('layers')
         layers = tuple(range(1, num_layers + 1)) if layers is None else layers
         self.matching = FeatureMatching(**{**matching, 'layers': layers}, num_layers=num_layers)
-
-    def train(self, mode: bool = True) -> 'MatchingLoss':
-        """Set the training mode, but always keep a frozen loss network in evaluation mode."""
-        return super().train(mode and 'net_t' not in self._modules)
-
-    def _apply(self, fn: Callable[[Tensor], Tensor], *args: Any, **kwargs: Any) -> Any:
-        """Keep T's layout, because ``to(memory_format=torch.channels_last)`` rejects weights with five dimensions."""
-        return super()._apply(lambda x: fn(x.detach()[..., None])[..., 0] if x.dim() == 5 else fn(x), *args, **kwargs)
 
     def default_settings(self) -> dict[str, Any]:
         """Return the settings that the caller has left to their defaults, for a training state."""
@@ -117,14 +93,6 @@ class MatchingLoss(nn.Module):
             setattr(self, name, value)
         return True
 
-    def _load_from_state_dict(self, state_dict: Mapping[str, Any], prefix: str, *args: Any, **kwargs: Any) -> None:
-        """Accept a frozen T with another classifier, because no frozen loss uses the classifier."""
-        for name, parameter in self.named_parameters():
-            saved = state_dict.get(prefix + name)
-            if name.startswith('net_t.classifier.') and isinstance(saved, Tensor) and saved.dim() == parameter.dim():
-                parameter.data = parameter.data if saved.shape == parameter.shape else parameter.new_empty(saved.shape)
-        super()._load_from_state_dict(state_dict, prefix, *args, **kwargs)
-
     def _follow_network(self) -> None:
         """Adapt the matched layers if the caller has changed the depth of T."""
         if self.net_t.num_layers != self.matching.num_layers:
@@ -138,6 +106,8 @@ class MatchingLoss(nn.Module):
         """
         check_order(name := type(self).__name__, output, gt)
         check_floating(name, output, gt)
+        self._check_range(gt)
+        self._follow_replica(output)
         self._follow_network()
         radius = self.matching.radius if gt.dim() == 5 and gt.shape[1] > 2 * self.matching.radius else 0
         if output.dim() == 5 and output.shape[1] == 1:
@@ -164,6 +134,18 @@ class MatchingLoss(nn.Module):
         if gt.shape[2] == 1 and getattr(self.net_t, 'num_in_ch', None) == 3:  # grayscale as three equal channels
             output, gt = output.expand(-1, -1, 3, -1, -1), gt.expand(-1, -1, 3, -1, -1)
         return output, gt.detach()
+
+    def _check_range(self, gt: Tensor) -> None:
+        """Reject a first ground truth that is far outside [0, 1]. Reading later ones would wait for the GPU."""
+        if is_compiling() or self.has_checked_range or torch.jit.is_tracing() or gt.is_meta or not gt.numel():
+            return
+        lowest, highest = torch.stack(gt.detach().aminmax()).tolist()
+        if lowest < -0.25 or highest > 2:
+            raise InvalidValueError(
+                f'{type(self).__name__} requires frames in [0, 1], but the ground truth ranges from {lowest:.3g} to '
+                f"{highest:.3g}. Rescale both arguments for this loss, or remove the dataset's mean and std."
+            )
+        self.has_checked_range = True
 
     def _shift_for(self, gt: Tensor, *, spare: int = 0) -> tuple[int, bool]:
         """Return the shift and whether to flip. ``spare`` is the number of pixels that T needs beyond its strides."""
@@ -198,8 +180,16 @@ class MatchingLoss(nn.Module):
         return matching(gen_features, gt_features)
 
     def _describe_missing_window(self, gt: Tensor) -> str:
+        needed, passed = 2 * self.matching.radius + 1, gt.shape[1] if gt.dim() == 5 else 1
+        start = f'requires at least {needed} ground-truth frames per sample, but'
+        for model in (frame.f_locals.get('self') for _, frame in callers()):
+            batch = getattr(model, '__dict__', {}).get('gt')  # where BasicSR's models keep it
+            if isinstance(batch, Tensor) and batch.dim() == 5 and batch.shape[1] >= needed:
+                return (
+                    f"{start} {type(model).__name__} passes only {passed} of the dataset's {batch.shape[1]}. Call this "
+                    'loss with the clips (B, T, C, H, W), before the model flattens them or selects a frame.'
+                )
         return (
-            f'requires at least {2 * self.matching.radius + 1} ground-truth frames per sample, but the model passes '
-            f'{gt.shape[1] if gt.dim() == 5 else 1}. The stock video models pass the neighbors if the dataset '
-            'is REDSRecurrentDataset, or ClipDataset with gt_frames: all.'
+            f'{start} the model passes {passed}. The stock video models pass the neighbors if the dataset is '
+            'REDSRecurrentDataset, or ClipDataset with gt_frames: all.'
         )

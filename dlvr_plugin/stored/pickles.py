@@ -85,5 +85,6 @@ def upgrade_learner(state: dict[str, Any]) -> dict[str, Any]:
 
 
 def upgrade_matching_loss(state: dict[str, Any]) -> dict[str, Any]:
-    """Complete the attributes of a ``MatchingLoss``."""
-    return {**_ADDED_TO_MATCHING_LOSS, **state}
+    """Complete the attributes of a ``MatchingLoss``. Up to 0.12, its frozen T was a submodule."""
+    frozen = {'net_t': state['_modules'].pop('net_t')} if 'net_t' in state['_modules'] else {}
+    return {**_ADDED_TO_MATCHING_LOSS, **state, **frozen}

@@ -112,14 +112,16 @@ def upgrade_loss_settings(state: Mapping[str, Any], holders: Iterable[tuple[str,
 
     ``holders`` has the losses by path, and the model.
     """
-    if 'loss_settings' in state:
-        return dict(state['loss_settings'])
-    found: dict[str, dict[str, Any]] = {}
+    found: dict[str, dict[str, Any]] = dict(state.get('loss_settings', {}))
     options = state.get('options') or {}
     for path, holder in holders:
         names = {each.__name__ for each in type(holder).__mro__}
         sections = [each for each in _sections_in(options) if str(each.get('type', each.get('model_type'))) in names]
         if not sections:  # the loss may have been added for the rest of the run
+            continue
+        if 'loss_settings' in state:  # 0.12 did not record the path of a frozen T
+            if path in found and len(paths := {each.get('path') for each in sections}) == 1:
+                found[path] = {'frozen_path': paths.pop(), **found[path]}
             continue
         found[path] = {name: value for name, value in _DEFAULTS.items() if name not in sections[0]}
         has_counted_layers = not path and 'num_feat' in (options.get('network_t') or {})

@@ -3,7 +3,7 @@
 import logging
 import re
 from collections import deque
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -19,7 +19,7 @@ from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.core.known_code import is_known_code
-from dlvr_plugin.core.mistakes import report
+from dlvr_plugin.core.mistakes import is_allowed, report
 from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.core.typed_values import as_yaml
 from dlvr_plugin.stored.options import WHERE_TO_FIND_T
@@ -36,7 +36,7 @@ _CONFIGURED: WeakKeyDictionary[nn.Module, str | None] = WeakKeyDictionary()  # e
 _OF_PYTORCH = r'\(s\) in (loading )?state_dict'  # the heading of its error, and the lists of tensor names
 # These hold no losses, and some of them refer to most of the process.
 _LEAVES = (str, bytes, int, float, type, ModuleType, Tensor, Optimizer, Dataset, DataLoader, logging.Logger)
-_DIGEST = 'frozen_t'
+_DIGEST, _PATH = 'frozen_t', 'frozen_path'
 
 
 def modules_of(model: Any) -> Iterator[tuple[str, nn.Module]]:
@@ -82,13 +82,17 @@ def loss_states_of(model: Any) -> dict[str, dict[str, Tensor]]:
     return {path: loss.state_dict() for path, loss in learned_losses_of(model).items()}
 
 
-def restore_losses(model: Any, states: Mapping[str, Mapping[str, Tensor]]) -> None:
+def restore_losses(model: Any, states: Mapping[str, Any], *, skipped: Container[str] = ()) -> dict[str, Any]:
     """Load the ``losses`` entry of a training state. A loss may have moved, and a new loss keeps its new T.
+
+    Returns:
+        The states whose losses a custom model may still build. The losses at the paths in ``skipped`` are ignored.
 
     Raises:
         CheckpointError: If no loss can load one of the saved loss networks.
     """
-    losses, unused, causes = learned_losses_of(model), dict(states), dict[str, str]()
+    losses = {path: each for path, each in learned_losses_of(model).items() if path not in skipped}
+    unused, causes = dict(states), dict[str, str]()
     for loss in losses.values():
         _CONFIGURED.setdefault(loss, getattr(loss, 'recipe', None))
     # Equal losses that have all moved are matched in their order.
@@ -103,11 +107,15 @@ def restore_losses(model: Any, states: Mapping[str, Mapping[str, Tensor]]) -> No
                 del losses[path], unused[saved]
             else:
                 causes.setdefault(saved, f'It does not match {option_of(path)}. {cause}'.strip())
-    for saved in () if unused and _freezes_saved_t(model) else unused:
-        # A custom model may build a loss later, and load its state itself.
-        _reject_unused_t(model, saved, causes.get(saved), is_certain=bool(losses) or is_known_code(type(model)))
+    if unused and _freezes_saved_t(model):
+        unused = {}
+    if not (losses or is_known_code(type(model)) or is_allowed(options_of(model), 'new_loss_network')):
+        return unused
+    for saved in unused:
+        _reject_unused_t(model, saved, causes.get(saved))
     for path in losses:
         get_logger().warning(f'The training state has no T for {option_of(path)}, so its loss network T restarts.')
+    return {}
 
 
 def _kind_of(state: Mapping[str, Tensor]) -> dict[str, Any]:
@@ -128,24 +136,25 @@ def _try_to_load(loss: nn.Module, state: Mapping[str, Tensor]) -> str | None:
     return None
 
 
-def _options_of(model: Any) -> Mapping[str, Any]:
+def options_of(model: Any) -> Mapping[str, Any]:
+    """Return a model's options. A fork's model may have none."""
     return found if isinstance(found := getattr(model, 'opt', None), Mapping) else {}
 
 
 def _freezes_saved_t(model: Any) -> bool:
     """Return True if a loss has loaded its frozen T from the training state that the run resumes from."""
     digests = {getattr(each, 'frozen_digest', None) for _, each in _holders(model)} - {None}
-    file = (_options_of(model).get('path') or {}).get('resume_state')
+    file = (options_of(model).get('path') or {}).get('resume_state')
     return bool(digests and file and Path(file).is_file() and hash_file(Path(file)) in digests)
 
 
-def _reject_unused_t(model: Any, saved: str, cause: str | None, *, is_certain: bool) -> None:
+def _reject_unused_t(model: Any, saved: str, cause: str | None) -> None:
     message = (
         f'No loss can load the trained loss network T that the training state has for {option_of(saved)}. '
         f'{cause or "That loss was removed, or no longer trains its T."} To keep this T, restore the earlier loss with '
         'its recipe, backbone, start, num_channels, layers and network_t.'
     )
-    report(_options_of(model), 'new_loss_network', message, CheckpointError, stops=is_certain)
+    report(options_of(model), 'new_loss_network', message, CheckpointError, stops=True)
 
 
 def log_recipes(model: Any, chosen: Mapping[str, tuple[str, Any] | None] | None = None) -> None:
@@ -199,10 +208,14 @@ def _holders(model: Any) -> Iterator[tuple[str, Any]]:
     return ((path, each) for path, each in (('', model), *modules_of(model)) if hasattr(type(each), 'keep_setting'))
 
 
+def _path_of(holder: Any) -> str | None:
+    return getattr(holder, 'frozen_path', None)
+
+
 def loss_settings_of(model: Any) -> dict[str, dict[str, Any]]:
     """Return the ``loss_settings`` entry of a training state."""
     return {
-        path: {**each.default_settings(), _DIGEST: getattr(each, 'frozen_digest', None)}
+        path: {**each.default_settings(), _DIGEST: getattr(each, 'frozen_digest', None), _PATH: _path_of(each)}
         for path, each in _holders(model)
     }
 
@@ -222,10 +235,14 @@ def log_kept(section: str, name: str, value: Any) -> None:
     )
 
 
-def keep_loss_settings(model: Any, saved: Mapping[str, Mapping[str, Any]]) -> None:
-    """Apply the result of ``read_loss_settings`` to the settings that the options leave to their defaults."""
+def keep_loss_settings(model: Any, saved: Mapping[str, Mapping[str, Any]], *, skipped: Container[str] = ()) -> None:
+    """Apply the result of ``read_loss_settings`` to the settings that the options leave to their defaults.
+
+    Raises:
+        CheckpointError: If the checkpoint of a frozen T has changed, although the options still name the same one.
+    """
     logger = get_logger()
-    for path, holder in _holders(model):
+    for path, holder in (each for each in _holders(model) if each[0] not in skipped):
         option, settings = option_of(path) or 'train.discriminative_opt', saved.get(path, {})
         digest = getattr(holder, 'frozen_digest', None)
         if digest and path not in saved:
@@ -239,7 +256,9 @@ def keep_loss_settings(model: Any, saved: Mapping[str, Mapping[str, Any]]) -> No
         if digest and settings.get(_DIGEST, digest) != digest:
             now = 'the bundled T' if holder.has_bundled_t else 'its checkpoint'
             fix = f'its file. {WHERE_TO_FIND_T}' if settings[_DIGEST] else 'the training state.'
-            logger.warning(
-                f'{option} continues with another loss network T, because {now} differs from the T that this run has '
-                f'used so far. To keep that T, set path to {fix}'
+            message = (
+                f'{option} has another loss network T, because {now} differs from the T that this run has used so '
+                f'far. To keep that T, set path to {fix}'
             )
+            is_unintended = bool(settings[_DIGEST]) and settings.get(_PATH, False) == _path_of(holder)
+            report(options_of(model), 'new_loss_network', message, CheckpointError, stops=is_unintended)

@@ -27,7 +27,7 @@ def remove_old_states(opt: dict[str, Any], keep_last: int) -> None:
     """
     states = states_in(Path(opt['path']['training_states']))
     for path in states[keep_last:]:
-        remove_own(path, is_plain_file)
+        _remove_files_of(path, opt)
     oldest = min((int(path.stem) for path in states[:keep_last]), default=0)
     _remove_networks(opt, lambda iteration: iteration < oldest)
 
@@ -56,12 +56,22 @@ def add_validation(opt: dict[str, Any], model: Any, iteration: int) -> None:
     write_checkpoint(path, {**read_checkpoint(path), **found})
 
 
+def losses_of_rank(state: Path, rank: int) -> Path:
+    """Return the file beside a training state in which a process saves the loss networks that it trains alone."""
+    return state.with_suffix(f'.rank{rank}')
+
+
+def _remove_files_of(state: Path, opt: dict[str, Any]) -> None:
+    for file in (state, *(losses_of_rank(state, rank) for rank in range(1, opt.get('world_size', 1)))):
+        remove_own(file, is_plain_file)
+
+
 def remove_state(opt: dict[str, Any], iteration: int) -> None:
     """Delete the training state and the network checkpoints of an iteration.
 
     The state is deleted first, so that an interruption cannot leave a state that refers to missing checkpoints.
     """
-    remove_own(Path(opt['path']['training_states']) / f'{iteration}.state', is_plain_file)
+    _remove_files_of(Path(opt['path']['training_states']) / f'{iteration}.state', opt)
     _remove_networks(opt, lambda each: each == iteration)
 
 

@@ -1,6 +1,8 @@
 """The paper's losses as entries of a stock model: what a run logs, saves and keeps when it resumes."""
 
 import re
+import shlex
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -192,3 +194,20 @@ def test_model_that_cannot_be_a_host_gets_the_reason_and_the_loss_entry(monkeypa
     for name, reason in (('ForkModel', 'subclass of .*SRModel'), ('RealESRGANModel', 'synthesizes')):
         with pytest.raises(InvalidValueError, match=f'{reason}.*model_type: {name}.*train_t: true'):
             build_model(model_options('EDVRModel') | {'host_model': name})
+
+
+def test_documented_commands_train_a_t_and_reuse_it_frozen(entry_point, clip_root, tmp_path, host_log):
+    guide = (Path(__file__).parents[2] / 'docs/mix.md').read_text(encoding='utf-8').partition('### Train your own T')[2]
+    commands = re.findall(r'--force_yml (.*)', guide.replace('\\\n', '').replace('2000', '3'))[:2]
+    opt = stock_options(clip_root, 'EDVRModel', 'perceptual_opt')
+    opt['datasets']['train']['gt_frames'] = 'all'
+    opt['train']['perceptual_opt'] = {'type': 'DiscriminativeSpaceLoss'}
+    for changes in (*commands, 'name=bundled'):
+        flags = shlex.split(changes.replace('=experiments', f'={tmp_path}/experiments'))
+        assert entry_point(opt, '--force_yml', *flags) == 0
+    first, last = (read_weights(tmp_path / f'experiments/my_t/models/net_g_{each}.pth') for each in (2, 3))
+    assert_equal(first, last)
+    values = [float(each) for each in re.findall(r'l_percep: (\S+)', '\n'.join(host_log))]
+    own, bundled = values[3], values[7]  # the first iterations of the second and third runs
+    assert own != bundled
+    assert 0.5 < own / bundled < 2

@@ -14,6 +14,8 @@ from dlvr_plugin.losses import DiscriminativeSpaceLoss, FeatureMatching, Learned
 def trained_t(tmp_path):
     net = LossNetT()
     net.extract(torch.rand(2, 3, 3, 64, 64))  # update the running statistics
+    for block in net.extractor:
+        block.norm.num_batches_tracked.fill_(1000)
     path = tmp_path / 'net_t.pth'
     torch.save({'params': net.state_dict()}, path)
     return net.eval(), path
@@ -36,7 +38,7 @@ def test_loss_network_is_frozen(trained_t):
     loss = build_loss({'type': 'DiscriminativeSpaceLoss', 'path': str(path)}).train()
     output = torch.rand(1, 3, 64, 64, requires_grad=True)
     loss(output, torch.rand(1, 3, 64, 64))[0].backward()
-    assert not any(p.requires_grad or p.grad is not None for p in loss.parameters())
+    assert not any(p.requires_grad or p.grad is not None for p in loss.net_t.parameters())
     for name, value in net.state_dict().items():
         assert torch.equal(value, loss.net_t.state_dict()[name]), name
 

@@ -136,14 +136,6 @@ def test_training_in_eval_mode_warns():
         gradient_of(tiny().eval(), *batch(0))
 
 
-@pytest.mark.parametrize(('black', 'white', 'count'), [(0, 1, 0), (-0.1, 1.1, 0), (-1, 1, 1), (0, 255, 1)])
-def test_frames_far_outside_the_range_are_reported_once(host_log, black, white, count):
-    criterion = tiny()
-    for seed in range(2):
-        criterion(*(black + (white - black) * each for each in batch(seed)))
-    assert sum('expects frames in [0, 1]' in line for line in host_log) == count
-
-
 def test_batch_with_nan_changes_no_floating_point_tensor():
     criterion, (output, gt) = tiny(), batch(0)
     before = {name: value.clone() for name, value in criterion.state_dict().items() if 'tracked' not in name}

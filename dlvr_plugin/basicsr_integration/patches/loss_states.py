@@ -5,20 +5,28 @@ also record the result of ``train.freeze_g``, because a fork's own loop assigns 
 """
 
 import functools
+import weakref
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
 from dlvr_plugin.core.basicsr_api import from_basicsr, get_logger
 from dlvr_plugin.core.errors import CheckpointError
+from dlvr_plugin.core.known_code import is_known_code
+from dlvr_plugin.core.wrappers import name_arguments
+from dlvr_plugin.method._runtime.calls import WAITING
 from dlvr_plugin.weights.checkpoint import read_checkpoint, write_checkpoint
 from dlvr_plugin.weights.held_losses import (
     keep_loss_settings,
+    learned_losses_of,
     loss_settings_of,
     loss_states_of,
+    option_of,
+    options_of,
     read_loss_settings,
     restore_losses,
 )
+from dlvr_plugin.weights.training_state import losses_of_rank
 
 _resuming: dict[int, list[Any]] = {}  # by the id of a model that is resuming: its saved losses and their settings
 
@@ -42,7 +50,8 @@ def _wrapped(original: Callable[..., Any], wrapper: Callable[..., Any]) -> Calla
 
 
 def _save(original: Callable[..., Any], self: Any, /, *args: Any, **kwargs: Any) -> Any:
-    opt = found if isinstance(found := getattr(self, 'opt', None), Mapping) else {}
+    opt = options_of(self)
+    save_unshared_losses(self, (name_arguments(original, (self, *args)) | kwargs).get('current_iter', -1))
     if opt.get('rank') or not (additions := additions_to_state(self)):
         return original(self, *args, **kwargs)
     if not (folder := (opt.get('path') or {}).get('training_states')):
@@ -62,6 +71,59 @@ def _save(original: Callable[..., Any], self: Any, /, *args: Any, **kwargs: Any)
     return result
 
 
+def _unshared_losses(model: Any) -> dict[str, Any]:
+    return {path: loss for path, loss in learned_losses_of(model).items() if not loss.learner.is_shared}
+
+
+def save_unshared_losses(model: Any, iteration: int) -> None:
+    """Save the losses that another rank than 0 trains alone. They are not gathered, since one rank may save alone."""
+    opt = options_of(model)
+    folder = (opt.get('path') or {}).get('training_states')
+    if opt.get('rank') and folder and iteration != -1 and (own := _unshared_losses(model)):
+        file = losses_of_rank(Path(folder, f'{iteration}.state'), opt['rank'])
+        write_checkpoint(file, {'losses': {path: loss.state_dict() for path, loss in own.items()}})
+
+
+def _with_own_losses(model: Any, losses: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Replace rank 0's states with those that this process has saved for ``synchronize: false``."""
+    opt = options_of(model)
+    if not (opt.get('rank') and (state := (opt.get('path') or {}).get('resume_state'))):
+        return losses
+    if (file := losses_of_rank(Path(state), opt['rank'])).is_file():
+        return {**losses, **read_checkpoint(file)['losses']}
+    if losses and _unshared_losses(model):  # an error, because BasicSR logs nothing less in these ranks
+        get_logger().error(f'{file} is missing, so this process continues with the T of rank 0 despite synchronize.')
+    return losses
+
+
+class _LateLosses:
+    """Restores the losses that a custom model builds during its run, at the start of their first calls."""
+
+    def __init__(self, model: Any, losses: dict[str, Any], settings: Mapping[str, Any]) -> None:
+        self._model, self._seen, self._built = weakref.ref(model), weakref.WeakSet[Any](), _paths_of(model)
+        self.losses, self.settings = losses, {path: each for path, each in settings.items() if path not in self._built}
+        for path in losses:
+            get_logger().warning(
+                f'{type(model).__name__} has no loss for the trained T that was saved for {option_of(path)}. If the '
+                'model builds that loss later, its T is restored then.'
+            )
+
+    def __call__(self, loss: object) -> None:
+        if (model := self._model()) is None or not (self.losses or self.settings):
+            WAITING.remove(self)
+        elif loss not in self._seen:
+            self._seen.add(loss)
+            if new := _paths_of(model) - self._built:
+                self.losses = restore_losses(model, self.losses, skipped=self._built) if self.losses else {}
+                self._built |= new
+                settings = {path: self.settings.pop(path) for path in new & self.settings.keys()}
+                keep_loss_settings(model, settings, skipped=self._built - settings.keys())
+
+
+def _paths_of(model: Any) -> set[str]:
+    return {*learned_losses_of(model), *loss_settings_of(model)}
+
+
 def additions_to_state(model: Any) -> dict[str, Any]:
     """Return the entries of a training state that the wrapper of ``resume_training`` reads."""
     trained = None if hasattr(model, 'run_state') else _trained_names(model)  # the safeguards match tensors by name
@@ -70,6 +132,9 @@ def additions_to_state(model: Any) -> dict[str, Any]:
         'loss_settings': loss_settings_of(model),
         'trained_g': trained,
     }
+    if late := vars(model).get('_dlvr_late'):  # the run may be interrupted again before it builds them
+        additions['losses'] |= late.losses
+        additions['loss_settings'] |= late.settings
     additions['automatic_settings'] = getattr(model, 'automatic_settings', None)
     return {key: value for key, value in additions.items() if value}
 
@@ -97,8 +162,11 @@ def _resume(original: Callable[..., Any], self: Any, /, *args: Any, **kwargs: An
             del _resuming[id(self)]
     if is_outermost:
         losses, settings = states or ({}, {})
-        restore_losses(self, losses)
+        unused = restore_losses(self, _with_own_losses(self, losses))
         keep_loss_settings(self, settings)
+        if not is_known_code(type(self)) and (unused or settings.keys() - _paths_of(self)):
+            vars(self)['_dlvr_late'] = late = _LateLosses(self, unused, settings)
+            WAITING.append(late)
     return result
 
 

@@ -13,7 +13,7 @@ from torch import Tensor, nn
 
 from dlvr_plugin.archs.basicvsrpp import match_alignment
 from dlvr_plugin.basicsr_integration.patch import Patch, patches
-from dlvr_plugin.basicsr_integration.patches.loss_states import additions_to_state
+from dlvr_plugin.basicsr_integration.patches.loss_states import additions_to_state, save_unshared_losses
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.wrappers import Function
 from dlvr_plugin.options.rejection import reject
@@ -67,8 +67,14 @@ def save_network(
     self.saved_networks = {**getattr(self, 'saved_networks', {}), name: digest}
 
 
-@master_only
 def save_training_state(self: BaseModel, epoch: int, current_iter: int) -> None:
+    """Save the training state in rank 0, and the loss networks that the other ranks train alone."""
+    save_unshared_losses(self, current_iter)
+    _save_shared_state(self, epoch, current_iter)
+
+
+@master_only
+def _save_shared_state(self: BaseModel, epoch: int, current_iter: int) -> None:
     """Save the training state in BasicSR's format, plus the names and hashes of the matching network files.
 
     If the training loop has attached a ``run_state`` callback to the model, its return value is also saved.

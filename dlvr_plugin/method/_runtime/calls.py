@@ -5,17 +5,23 @@ Forward hooks are not enough, because a model may call ``forward`` directly, or 
 
 import sys
 import warnings
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from types import FrameType
+
+from dlvr_plugin.core.versions import uncompiled
 
 RECORDS: list[dict[int, type]] = []
 """Each dict in this list receives the class of every called loss, by the ``id`` of the loss."""
+WAITING: list[Callable[[object], None]] = []
+"""Each function in this list receives a loss at the start of its call."""
 
 
 def note_call(loss: object) -> None:
     """Add a loss to the open records. This function must stay simple enough for ``torch.compile`` to trace."""
     for record in RECORDS:
         record[id(loss)] = type(loss)
+    for notify in tuple(WAITING):
+        uncompiled(notify)(loss)
 
 
 def callers() -> Iterator[tuple[str, FrameType]]:

@@ -4,15 +4,19 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 import torch
-from torch import Tensor
+from torch import Tensor, nn
 
 from dlvr_plugin.core.versions import autocast_disabled
 from dlvr_plugin.method._runtime.hidden_state import SelfTrainingLoss
 from dlvr_plugin.method._runtime.recomputation import compute_once
 from dlvr_plugin.method._runtime.self_training_t import BETAS, SelfTrainingT, split_like
 from dlvr_plugin.method.paper.joint_step import joint_step
-from dlvr_plugin.method.paper.loss_network import BNStatistics, JointPass, LossNetwork
+from dlvr_plugin.method.paper.layers import settle_statistics
+from dlvr_plugin.method.paper.loss_network import BNStatistics, JointPass, LossNetT, LossNetwork
+from dlvr_plugin.method.paper.sequence_loss import sequence_loss
 from dlvr_plugin.method.recipes.random_shift import crop_alike, crop_and_flip
+
+_WORSE_THAN_CHANCE = 1.5  # an untrained T has a loss of about 2 ln 2 = 1.39
 
 
 class LearningT(SelfTrainingLoss):
@@ -83,6 +87,9 @@ class LearningT(SelfTrainingLoss):
     def _step(self, output: Tensor, gt: Tensor, match: Callable[[JointPass], Tensor], shift: int, flip: bool) -> Tensor:
         learner, radius = self.learner, (gt.shape[1] - output.shape[1]) // 2
         learner.follow_network()
+        is_first = learner.is_untrained
+        if is_first and not radius:
+            _reset_misled_classifier(self.net_t, output, gt)
         learner.synchronize()
         if flip:
             output, gt = crop_and_flip((output, gt), learner.next_offsets, shift)
@@ -105,7 +112,19 @@ class LearningT(SelfTrainingLoss):
         kept = after.where(after.isfinite().all(), before)  # one batch with NaN must not spoil the statistics
         for buffer, values in zip(buffers, split_like(kept, buffers), strict=True):
             buffer.copy_(values)
+        if is_first and after.isfinite().all():
+            settle_statistics(self.net_t)
         return loss * is_matched if self.init_t_iters else loss
+
+
+@torch.no_grad()
+def _reset_misled_classifier(net_t: LossNetwork, output: Tensor, gt: Tensor) -> None:
+    """Start at chance if T is worse than that on single frames, as after training with their neighbors."""
+    if type(net_t) is LossNetT and type(last := net_t.classifier[-1]) is nn.Conv3d and last.weight.requires_grad:
+        joint = net_t(gt, output, radius=0)
+        is_misled = sequence_loss(joint.real_logits, joint.fake_logits).total > _WORSE_THAN_CHANCE
+        for parameter in last.parameters():
+            parameter.masked_fill_(is_misled, 0)
 
 
 def _joined(tensors: list[Tensor], like: Tensor) -> Tensor:

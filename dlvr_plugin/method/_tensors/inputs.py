@@ -27,7 +27,13 @@ class Clips(NamedTuple):
 
 
 def check_order(name: str, output: Tensor, target: Tensor) -> None:
-    """Raise InvalidValueError if only the ground truth requires a gradient, because the loss would have no effect."""
+    """Reject arguments that are not tensors, and ground truth that alone requires a gradient, which it never gets."""
+    for each in (output, target):
+        if not isinstance(each, Tensor):
+            raise InvalidTypeError(
+                f'{name} requires one tensor as the output and one as the ground truth, got {type(each).__name__}. If '
+                'the generator returns several outputs, pass only the restored frames.'
+            )
     if torch.is_grad_enabled() and target.requires_grad and not output.requires_grad:
         raise InvalidValueError(
             f'The arguments of {name} appear to be swapped: only the second one requires a gradient, but only the '

@@ -5,7 +5,7 @@ output size is h' x w'.
 """
 
 from collections.abc import Sequence
-from typing import Literal, cast
+from typing import Any, Literal, cast
 
 import torch
 import torch.nn.functional as F
@@ -18,6 +18,7 @@ from dlvr_plugin.method._tensors.masks import masked_batch_norm
 _HOOKS = ('_forward_pre_hooks', '_forward_hooks', '_backward_pre_hooks', '_backward_hooks')
 Norm = Literal['batch', 'frozen', 'sync']
 _PER_FRAME_NORMS = (nn.BatchNorm3d, nn.SyncBatchNorm, nn.Identity)
+_SETTLED = 200  # updates, after which the initial statistics of a batch norm layer no longer matter
 
 
 def is_plain(layer: nn.Module, *kinds: type[nn.Module]) -> bool:
@@ -39,6 +40,22 @@ def is_plain_conv(layer: nn.Module, kind: type[nn.Conv3d]) -> bool:
         return False
     settings = layer.padding_mode, layer.groups, layer.dilation, layer.stride[0], layer.padding[0]
     return settings == ('zeros', 1, (1, 1, 1), 1, layer.kernel_size[0] // 2)
+
+
+def settle_statistics(net_t: Any) -> None:
+    """Remove the initial mean of 0 and variance of 1 from the running statistics of a briefly trained T.
+
+    T's true variances are 0.01 to 0.2, so a remainder of the initial one would shrink the features many times over.
+    """
+    for norm in net_t.modules():
+        count = getattr(norm, 'num_batches_tracked', None)
+        if count is None or count.is_meta or not (norm.momentum and 0 < count < _SETTLED):
+            continue
+        remainder = (1 - norm.momentum) ** int(count)
+        if norm.running_var.min() >= 0.999 * remainder:  # otherwise, the statistics have started from other values
+            norm.running_mean.div_(1 - remainder)
+            norm.running_var.sub_(remainder).clamp_(min=0).div_(1 - remainder)
+            count.fill_(_SETTLED)
 
 
 class SpatialBlock(nn.Module):
