@@ -172,6 +172,13 @@ def test_header_that_claims_the_papers_settings_names_its_differences():
             assert 'random_shift' in header or 'random_shift: 0' in body, path
 
 
+def test_training_file_has_the_shift_only_together_with_the_antialiasing_loss():
+    templates = OPTIONS.parent / 'dlvr_plugin/tools/scaffold/templates'
+    for path in (*OPTIONS.glob('train/*/*.yml'), *templates.glob('*.yml')):
+        if re.search(r'discriminative_opt:\n(    .*\n)*    random_shift: [^0]', text := path.read_text('utf-8')):
+            assert 'type: AntialiasingLoss' in text, path
+
+
 def test_index_has_a_status_and_a_purpose_for_every_option_file():
     rows = re.findall(r'^\| \[\w+\]\((.+?)\) \| (.+?) \| \w.+ \|$', (OPTIONS / 'README.md').read_text('utf-8'), re.M)
     status = dict(rows)

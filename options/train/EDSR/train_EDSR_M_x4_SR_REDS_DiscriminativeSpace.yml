@@ -98,7 +98,9 @@ train:
     relation_distance: elementwise  # or mean
     fake: mixed  # or generated
     bn_statistics: per_sequence  # real and fake sequences are normalized separately; the default is joint
-    random_shift: 16  # reduces grid artifacts; set to 0 to match the paper
+    random_shift: 16
+  perceptual_opt:  # with random_shift, our best settings against the grid at 4x; the paper has neither
+    type: AntialiasingLoss
 
 val:
   val_freq: !!float 5e3

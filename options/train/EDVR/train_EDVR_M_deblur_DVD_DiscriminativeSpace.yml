@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune EDVR-M for deblurring on DVD with the paper's method and schedule.
-# Differences: random_shift is 16 instead of 0, and the paper trains EDVR only on REDS.
+# Differences: the paper trains EDVR only on REDS.
 # This file has not been run at full size. docs/results.md compares smaller runs with the paper.
 name: train_EDVR_M_deblur_DVD_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
@@ -96,7 +96,7 @@ train:
     relation_distance: elementwise  # or mean
     fake: mixed  # or generated
     bn_statistics: per_sequence  # real and fake sequences are normalized separately; the default is joint
-    random_shift: 16  # reduces grid artifacts; set to 0 to match the paper
+    random_shift: 0  # as in the paper; docs/train.md#reduce-the-grid has an alternative
 
 val:
   val_freq: !!float 5e3

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune EDVR-M for deblurring on REDS with the paper's method (section 4.2 of the paper).
-# Differences: random_shift is 16 instead of 0, and the generator starts from your own pretraining run.
+# Differences: the generator starts from your own pretraining run.
 name: train_EDVR_M_deblur_REDS_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel
@@ -101,7 +101,7 @@ train:
     relation_distance: elementwise  # or mean
     fake: mixed  # or generated
     bn_statistics: per_sequence  # real and fake sequences are normalized separately; the default is joint
-    random_shift: 16  # reduces grid artifacts; set to 0 to match the paper
+    random_shift: 0  # as in the paper; docs/train.md#reduce-the-grid has an alternative
 
 val:
   val_freq: !!float 5e3

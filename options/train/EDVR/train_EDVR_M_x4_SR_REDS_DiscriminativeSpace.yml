@@ -103,7 +103,7 @@ train:
     relation_distance: elementwise  # or mean
     fake: mixed  # or generated
     bn_statistics: per_sequence  # real and fake sequences are normalized separately; the default is joint
-    random_shift: 0  # as in the paper; 16 reduces grid artifacts
+    random_shift: 0  # as in the paper; docs/train.md#reduce-the-grid has an alternative
 
 val:
   val_freq: !!float 5e3

@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune the OVD generator for deblurring on DVD with the paper's method and settings (section
 # 4.2). The paper does not specify the number of frames per sample. 10 is close to SimDeblur's value.
-# Differences: random_shift is 16 instead of 0, and the generator starts from your own pretraining run.
+# Differences: the generator starts from your own pretraining run.
 name: train_OVD_deblur_DVD_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: VideoRecurrentModel
@@ -88,7 +88,7 @@ train:
     relation_distance: elementwise  # or mean
     fake: mixed  # or generated
     bn_statistics: per_sequence  # real and fake sequences are normalized separately; the default is joint
-    random_shift: 16  # reduces grid artifacts; set to 0 to match the paper
+    random_shift: 0  # as in the paper; docs/train.md#reduce-the-grid has an alternative
 
 val:
   val_freq: !!float 5e3

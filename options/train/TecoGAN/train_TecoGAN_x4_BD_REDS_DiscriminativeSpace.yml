@@ -2,7 +2,7 @@
 # Fine-tune the TecoGAN generator (x4, BD) with the paper's method and settings (section 4.1).
 # This file uses REDS, whereas the paper used clips collected online. The paper does not specify the number of frames
 # per sample, so this file uses 10, as TecoGAN does.
-# Differences: random_shift is 16 instead of 0, and the generator starts from your own pretraining run.
+# Differences: the generator starts from your own pretraining run.
 name: train_TecoGAN_x4_BD_REDS_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: FRVSRModel
@@ -96,7 +96,7 @@ train:
     relation_distance: elementwise  # or mean
     fake: mixed  # or generated
     bn_statistics: per_sequence  # real and fake sequences are normalized separately; the default is joint
-    random_shift: 16  # reduces grid artifacts; set to 0 to match the paper
+    random_shift: 0  # as in the paper; docs/train.md#reduce-the-grid has an alternative
 
 val:
   val_freq: !!float 5e3

@@ -80,7 +80,9 @@ $precision$frozen  ema_decay: 0.99
     layers: [1, 2, 3, 4]
     delta: 0.01
     radius: 1
-    random_shift: $random_shift  # reduces grid artifacts; set it to 0 to match the paper
+    random_shift: $random_shift
+  perceptual_opt:  # with random_shift, our best settings against the grid at 4x; the paper has neither
+    type: AntialiasingLoss
 
 val:
   val_freq: $val_freq
