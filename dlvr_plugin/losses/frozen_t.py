@@ -10,8 +10,11 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InvalidTypeError
-from dlvr_plugin.method.paper.layers import settle_statistics
+from dlvr_plugin.method.paper.layers import unsettled_norms
+
+_NEGLIGIBLE = 0.005  # of the initial variance, which remains after 50 updates
 
 
 def checked_network(value: Any) -> Any:
@@ -41,7 +44,12 @@ class FrozenTHolder(nn.Module):
         if name != 'net_t':
             super().__setattr__(name, value)
         elif value is not vars(self).get(name):
-            settle_statistics(checked_network(value).requires_grad_(False).eval())
+            checked_network(value).requires_grad_(False).eval()
+            if any(remainder > _NEGLIGIBLE for _, remainder in unsettled_norms(value)):
+                get_logger().warning(
+                    'This T has had fewer than 50 updates, and its batch norm statistics still contain their initial '
+                    'values, which weaken a frozen loss up to 50 times. Train T for longer.'
+                )
             vars(self).update(net_t=value, frozen_path=None, frozen_digest=None, has_bundled_t=False)
 
     def _frozen(self) -> list[nn.Module]:

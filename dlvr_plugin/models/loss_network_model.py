@@ -14,6 +14,7 @@ from dlvr_plugin.archs import JointPass
 from dlvr_plugin.core.versions import autocast_disabled
 from dlvr_plugin.losses import SequenceLoss, shift_at_random
 from dlvr_plugin.method.paper.joint_step import joint_step
+from dlvr_plugin.method.paper.layers import settle_statistics
 from dlvr_plugin.models.host_contract import bind_step, frames_of
 from dlvr_plugin.models.host_with_loss_network import HostWithLossNetwork
 from dlvr_plugin.models.windows import follow_augmentation
@@ -65,6 +66,8 @@ class LossNetworkModel(HostWithLossNetwork):
             update_g(self.generator_iter)
         if self.t_is_due:
             self.optimizer_t.step()
+        if current_iter == 1:
+            settle_statistics(self.net_t)
 
     def _train_only_t(self) -> None:
         """Compute T's gradients on the output of the fixed generator."""

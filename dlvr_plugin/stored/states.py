@@ -120,8 +120,8 @@ def upgrade_loss_settings(state: Mapping[str, Any], holders: Iterable[tuple[str,
         if not sections:  # the loss may have been added for the rest of the run
             continue
         if 'loss_settings' in state:  # 0.12 did not record the path of a frozen T
-            if path in found and len(paths := {each.get('path') for each in sections}) == 1:
-                found[path] = {'frozen_path': paths.pop(), **found[path]}
+            if found.get(path, {}).get('frozen_t') and len(sections) == 1:
+                found[path] = {'frozen_path': sections[0].get('path'), **found[path]}
             continue
         found[path] = {name: value for name, value in _DEFAULTS.items() if name not in sections[0]}
         has_counted_layers = not path and 'num_feat' in (options.get('network_t') or {})

@@ -77,6 +77,7 @@ def test_model_in_a_modified_loop_logs_the_accuracy_of_t(tmp_path):
     watch_losses(model, [])
     written = []
     _logger = MessageLogger(opt, 1, SimpleNamespace(add_scalar=lambda *values: written.append(values)))
+    model.cri_perceptual(*torch.rand(2, 2, 3, 32, 32))  # a first call would reset such a classifier
     model.cri_perceptual.net_t.classifier[3].bias.data.fill_(100)  # every patch is called real
     model.feed_data({'lq': torch.rand(2, 3, 8, 8), 'gt': torch.rand(2, 3, 32, 32)})
     model.optimize_parameters(1)

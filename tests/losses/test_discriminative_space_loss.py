@@ -14,8 +14,6 @@ from dlvr_plugin.losses import DiscriminativeSpaceLoss, FeatureMatching, Learned
 def trained_t(tmp_path):
     net = LossNetT()
     net.extract(torch.rand(2, 3, 3, 64, 64))  # update the running statistics
-    for block in net.extractor:
-        block.norm.num_batches_tracked.fill_(1000)
     path = tmp_path / 'net_t.pth'
     torch.save({'params': net.state_dict()}, path)
     return net.eval(), path

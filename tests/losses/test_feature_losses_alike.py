@@ -162,18 +162,40 @@ def test_bundled_t_starts_at_chance_on_single_frames_and_learns():
     assert scores[-1][0] < scores[0][0]
 
 
-@pytest.mark.parametrize('updates', [1, 20])
-def test_briefly_trained_t_is_frozen_with_the_statistics_of_its_data(tmp_path, updates):
-    net, (output, gt) = LossNetT(), photographs()
-    with torch.no_grad():
-        expected = [net.extract(gt[:, None]) for _ in range(updates)][-1]
-    torch.save({'params': net.state_dict()}, tmp_path / 't.pth')
-    for _ in range(2):  # a T that is saved again is not corrected twice
-        own = DiscriminativeSpaceLoss(path=str(tmp_path / 't.pth'), random_shift=0)
-        torch.testing.assert_close(own.net_t.extract(gt[:, None]), expected, atol=0.05, rtol=0.05)
-        torch.save({'params': own.net_t.state_dict()}, tmp_path / 't.pth')
+def train_in_loss(output, gt, tmp_path):
+    loss = DiscriminativeSpaceLoss(train_t=True, network_t={'type': 'LossNetT'}, random_shift=0, lr=0)
+    loss(output, gt)
+    return loss.net_t
+
+
+def train_in_model(output, gt, tmp_path):
+    opt = image_options(tmp_path) | {'is_train': True, 'dist': False, 'network_t': {'type': 'LossNetT'}}
+    opt |= {'model_type': 'DiscriminativeSpaceModel', 'host_model': 'SRModel'}
+    opt['train'] |= {'optim_t': {'type': 'Adam', 'lr': 0}, 'init_t_iters': 1}
+    model = build_model(opt)
+    model.net_g.forward = lambda lq: output
+    model.feed_data({'lq': F.avg_pool2d(gt, 4), 'gt': gt})
+    model.optimize_parameters(1)
+    return model.net_t
+
+
+@pytest.mark.parametrize('train', [train_in_loss, train_in_model])
+def test_t_can_be_frozen_after_one_update_at_the_strength_of_the_bundled_t(tmp_path, train, host_log):
+    output, gt = photographs()
+    torch.save({'params': (net := train(output, gt, tmp_path)).state_dict()}, tmp_path / 't.pth')
+    own, frames = DiscriminativeSpaceLoss(path=str(tmp_path / 't.pth'), random_shift=0), torch.stack((gt, output), 1)
+    torch.testing.assert_close(own.net_t.extract(frames), net.train().extract(frames), atol=0.05, rtol=0.05)
     bundled = DiscriminativeSpaceLoss(random_shift=0)
     assert 0.4 < gradient_of(own, output, gt).norm() / gradient_of(bundled, output, gt).norm() < 2.5
+    assert not any('initial values' in line for line in host_log)
+
+
+def test_t_with_initial_statistics_is_frozen_unchanged_and_reported(loss, host_log):
+    (net := LossNetT(num_feat=[4] * 4)).extract(clips()[1])
+    before = copy.deepcopy(net.state_dict())
+    loss.net_t = net
+    assert_equal(dict(loss.net_t.state_dict()), dict(before))
+    assert any('initial values' in line for line in host_log) != hasattr(loss, 'learning')
 
 
 class LateModel(SRModel):

@@ -4,7 +4,7 @@ Shapes: B is the batch size, T the number of frames and C the number of channels
 output size is h' x w'.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any, Literal, cast
 
 import torch
@@ -42,20 +42,25 @@ def is_plain_conv(layer: nn.Module, kind: type[nn.Conv3d]) -> bool:
     return settings == ('zeros', 1, (1, 1, 1), 1, layer.kernel_size[0] // 2)
 
 
-def settle_statistics(net_t: Any) -> None:
-    """Remove the initial mean of 0 and variance of 1 from the running statistics of a briefly trained T.
-
-    T's true variances are 0.01 to 0.2, so a remainder of the initial one would shrink the features many times over.
-    """
+def unsettled_norms(net_t: Any) -> Iterator[tuple[Any, float]]:
+    """Yield each briefly trained batch norm layer, and the part of its initial variance of 1 that it still contains."""
     for norm in net_t.modules():
         count = getattr(norm, 'num_batches_tracked', None)
-        if count is None or count.is_meta or not (norm.momentum and 0 < count < _SETTLED):
-            continue
-        remainder = (1 - norm.momentum) ** int(count)
-        if norm.running_var.min() >= 0.999 * remainder:  # otherwise, the statistics have started from other values
-            norm.running_mean.div_(1 - remainder)
-            norm.running_var.sub_(remainder).clamp_(min=0).div_(1 - remainder)
-            count.fill_(_SETTLED)
+        if count is not None and not count.is_meta and norm.momentum and 0 < count < _SETTLED:
+            remainder = (1 - norm.momentum) ** int(count)
+            if norm.running_var.min() >= 0.999 * remainder:  # otherwise, it has started from other values
+                yield norm, remainder
+
+
+def settle_statistics(net_t: nn.Module) -> None:
+    """Remove the initial values from T's running statistics, so that T can be frozen from its first update on.
+
+    T's true variances are 0.01 to 0.2, so a remainder of the initial one would shrink its features many times over.
+    """
+    for norm, remainder in unsettled_norms(net_t):
+        norm.running_mean.div_(1 - remainder)
+        norm.running_var.sub_(remainder).clamp_(min=0).div_(1 - remainder)
+        norm.num_batches_tracked.fill_(_SETTLED)
 
 
 class SpatialBlock(nn.Module):
