@@ -141,6 +141,9 @@ def main(args: argparse.Namespace) -> None:
         return
     seeds = {} if args.validate else generator.get('seeds', {})
     models = [_model(name, seed, args) for name in args.runs for seed in seeds.get(name, [0])]
+    if args.blend:
+        first, *others = models
+        models += [first._replace(method=f'{first.method} as {x.method}', psnr_of=x.weights) for x in others]
     rows = comparison.score([start, *models])
     write_outputs({comparison.out / f'scores_{"_".join(comparison.sets)}.csv': csv_bytes(rows)}, sync=False)
     comparison.write_sheets([start, *(each for each in models if not each.seed)])
@@ -153,6 +156,8 @@ if __name__ == '__main__':
     parser.add_argument('runs', nargs='*', metavar='RUN', help='runs, model names or files (default: the tables)')
     parser.add_argument('--validate', action='store_true', help='score the validation clips, with one seed')
     parser.add_argument('--sets', nargs='+', choices=SETS, help='score only these test sets')
+    text = "also blend the first run with the starting model, until it has each other run's PSNR"
+    parser.add_argument('--blend', action='store_true', help=text)
     parser.add_argument('--rate', action='store_true', help='write blind pairs of the first run against the others')
     parser.add_argument('--old-t', type=existing_file, metavar='FILE', help='the bundled T of version 0.11')
     parser.add_argument('--start-t', type=existing_file, metavar='FILE', help='the input of pack_t.py')
