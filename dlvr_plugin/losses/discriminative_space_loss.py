@@ -11,7 +11,7 @@ from torch import Tensor
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built, FieldsOf, annotations_of, check_arguments, check_value
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
-from dlvr_plugin.core.versions import autocast_disabled, uncompiled
+from dlvr_plugin.core.versions import uncompiled
 from dlvr_plugin.losses.frozen_t import checked_network
 from dlvr_plugin.losses.loss_network_file import build_loss_network
 from dlvr_plugin.losses.matching_loss import Features, MatchingLoss, Shift, check_architecture
@@ -20,7 +20,7 @@ from dlvr_plugin.method._runtime.learning_t import LearningT
 from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching, total_loss
 from dlvr_plugin.method.paper.huber import Weight
-from dlvr_plugin.method.paper.joint_step import joint_step
+from dlvr_plugin.method.paper.joint_step import weights_copied
 from dlvr_plugin.method.paper.loss_network import BNStatistics, JointPass
 from dlvr_plugin.method.recipes.bundled_t import BUNDLED_T
 
@@ -165,7 +165,7 @@ class DiscriminativeSpaceLoss(MatchingLoss):
         if is_trainable and self.training and torch.is_grad_enabled():
             shift, flip = self._shift_for(gt, spare=1)
             return self.learning(output, gt, match=self._loss_of_pass, shift=shift, flip=flip)
-        dtype = self.learning.follow(output)
+        self.learning.follow(output)
         if not (is_trainable and torch.is_grad_enabled() and output.requires_grad):
             return self.feature_loss(*self._frozen_features(output, gt))
         if self.learning.learner.is_untrained and not self.said_eval:
@@ -174,10 +174,8 @@ class DiscriminativeSpaceLoss(MatchingLoss):
                 f'{type(self).__name__} is in eval() mode, so its loss network does not learn despite train_t. Call '
                 'its train() method. For validation, use torch.no_grad().'
             )
-        # The gradient is computed now, because a training call may update T before the caller's backward pass.
-        with autocast_disabled(output.device):
-            run_t = partial(self._frozen_features, gt=gt)
-            return joint_step(output.to(dtype), run_t, lambda each: {'': self.feature_loss(*each)}, lambda _: None)[0]
+        with weights_copied():  # a training call may update T before the caller's backward pass
+            return self.feature_loss(*self._frozen_features(output, gt))
 
     def _loss_of_pass(self, joint: JointPass) -> Tensor:
         return self.feature_loss(joint.gen_features, [each.detach() for each in joint.gt_features])

@@ -7,6 +7,7 @@ from typing import Annotated, Any
 import torch
 from torch import Tensor
 
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.declarations import NOT_EMPTY, NOT_NEGATIVE, POSITIVE, check_arguments
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.core.filesystem.regular_files import hash_file
@@ -18,7 +19,7 @@ from dlvr_plugin.method._runtime.calls import callers
 from dlvr_plugin.method._tensors.inputs import check_order
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching
 from dlvr_plugin.method.paper.huber import Weight
-from dlvr_plugin.method.paper.loss_network import LossNetwork, fake_windows, windows
+from dlvr_plugin.method.paper.loss_network import LossNetT, LossNetwork, fake_windows, windows
 from dlvr_plugin.method.recipes.bundled_t import BUNDLED_T, is_bundled
 from dlvr_plugin.method.recipes.random_shift import check_shift, fitting_shift, shift_at_random
 from dlvr_plugin.stored.pickles import upgrade_matching_loss
@@ -139,12 +140,19 @@ class MatchingLoss(FrozenTHolder):
         """Reject a first ground truth that is far outside [0, 1]. Reading later ones would wait for the GPU."""
         if is_compiling() or self.has_checked_range or torch.jit.is_tracing() or gt.is_meta or not gt.numel():
             return
-        lowest, highest = torch.stack(gt.detach().aminmax()).tolist()
+        try:
+            lowest, highest = torch.stack(gt.detach().aminmax()).tolist()
+        except RuntimeError:  # torch.func.vmap hides the values
+            return
         if lowest < -0.25 or highest > 2:
-            raise InvalidValueError(
+            message = (
                 f'{type(self).__name__} requires frames in [0, 1], but the ground truth ranges from {lowest:.3g} to '
                 f"{highest:.3g}. Rescale both arguments for this loss, or remove the dataset's mean and std."
             )
+            is_for_rgb = type(self.net_t) is LossNetT and self.net_t.num_in_ch == 3
+            if is_for_rgb and type(self).__module__.startswith('dlvr_plugin.'):  # a subclass may rescale the frames
+                raise InvalidValueError(message)
+            get_logger().warning(message)
         self.has_checked_range = True
 
     def _shift_for(self, gt: Tensor, *, spare: int = 0) -> tuple[int, bool]:

@@ -145,7 +145,8 @@ def upgrade_automatic_settings(
     if before and 'AntialiasingLoss' not in before and 'AntialiasingLoss' in after:  # it has no earlier weight to keep
         settings['derives_antialiasing_weight'] = True
     unweighted = [each.get('type') for each in _sections_in(state.get('options')) if 'loss_weight' not in each]
-    if before and feature_losses and not any(name in unweighted for name in feature_losses):  # no default to keep
+    had_default = any(name in unweighted for name in feature_losses) if before else state.get('loss_settings')
+    if feature_losses and not had_default:
         settings['derives_feature_weight'] = True
     return settings
 

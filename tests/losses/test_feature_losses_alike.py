@@ -69,6 +69,21 @@ def test_range_that_is_far_off_is_rejected_until_it_is_corrected(loss, black, wh
     assert loss(*(1.2 * each - 0.1 for each in clips())) > 0
 
 
+def test_range_of_a_subclass_only_gets_a_warning(host_log):
+    class Rescaling(DiscriminativeSpaceLoss):
+        def _features(self, clip):
+            return super()._features(clip / 255)
+
+    assert Rescaling()(*(255 * each for each in clips())) > 0
+    assert any('[0, 1]' in line for line in host_log)
+
+
+def test_first_call_works_under_vmap():
+    loss, (output, gt) = DiscriminativeSpaceLoss(random_shift=0), clips()
+    values = torch.func.vmap(lambda *pair: loss(*(each[None] for each in pair)).as_subclass(torch.Tensor))(output, gt)
+    torch.testing.assert_close(values.mean(), loss(output, gt).as_subclass(torch.Tensor))
+
+
 def initialize(layer):
     if isinstance(layer, (nn.Conv2d, nn.Conv3d)):
         nn.init.normal_(layer.weight)

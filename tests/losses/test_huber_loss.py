@@ -113,6 +113,18 @@ def test_mask_that_broadcasts_gives_the_weighted_mean(axes):
     assert HuberLoss()(pred, target, weight).item() == pytest.approx(expected, rel=1e-12)
 
 
+@pytest.mark.parametrize('shape', [(), (6,), (4, 6), (1, 4, 6), (3, 1, 1)], ids=str)
+def test_mask_with_fewer_dimensions_is_broadcast(shape):
+    (pred, target), weight = torch.rand(2, 2, 3, 4, 6, dtype=torch.float64), torch.rand(shape, dtype=torch.float64)
+    expected = np.average(by_definition(pred, target, 0.01), weights=np.broadcast_to(weight.numpy(), pred.shape))
+    assert HuberLoss()(pred, target, weight).item() == pytest.approx(expected, rel=1e-12)
+
+
+def test_mask_whose_samples_would_become_channels_is_rejected():
+    with pytest.raises(ValueError, match=r'\(3, 4, 6\)'):
+        HuberLoss()(*torch.rand(2, 3, 3, 4, 6), torch.rand(3, 4, 6))
+
+
 @pytest.mark.parametrize('dtype', [torch.float32, torch.bool])
 def test_empty_mask_gives_zero_loss_and_gradient(dtype):
     pred = torch.rand(1, 3, 4, 4, requires_grad=True)

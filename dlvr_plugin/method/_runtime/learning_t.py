@@ -89,7 +89,7 @@ class LearningT(SelfTrainingLoss):
         learner.follow_network()
         is_first = learner.is_untrained
         if is_first and not radius:
-            _reset_misled_classifier(self.net_t, output, gt)
+            _reset_misled_classifier(self.net_t, output, gt, self.bn_statistics)
         learner.synchronize()
         if flip:
             output, gt = crop_and_flip((output, gt), learner.next_offsets, shift)
@@ -118,10 +118,12 @@ class LearningT(SelfTrainingLoss):
 
 
 @torch.no_grad()
-def _reset_misled_classifier(net_t: LossNetwork, output: Tensor, gt: Tensor) -> None:
+def _reset_misled_classifier(net_t: LossNetwork, output: Tensor, gt: Tensor, bn_statistics: BNStatistics) -> None:
     """Start at chance if T is worse than that on single frames, as after training with their neighbors."""
     if type(net_t) is LossNetT and type(last := net_t.classifier[-1]) is nn.Conv3d and last.weight.requires_grad:
-        joint = net_t(gt, output, radius=0)
+        statistics = {name: each.clone() for name, each in net_t.named_buffers()}
+        joint = net_t.train()(gt, output, radius=0, bn_statistics=bn_statistics)
+        net_t.eval().load_state_dict(statistics, strict=False)
         is_misled = sequence_loss(joint.real_logits, joint.fake_logits).total > _WORSE_THAN_CHANCE
         for parameter in last.parameters():
             parameter.masked_fill_(is_misled, 0)

@@ -41,7 +41,8 @@ def huber_loss(
     Args:
         pred: Predicted tensor of any shape.
         target: Target tensor of the same shape.
-        weight: Optional elementwise weights of the same shape, in which any dimension may have size 1.
+        weight: Optional elementwise weights that broadcast to that shape. Weights that differ between the samples must
+            have all dimensions.
         delta: Positive threshold at which the loss changes from quadratic to linear.
         reduction: 'none' keeps the input shape, and 'mean' and 'sum' return a scalar. With ``weight``, 'mean' returns
             the weighted mean, or 0 if all weights are 0.
@@ -57,7 +58,10 @@ def huber_loss(
     if weight is None:
         return F.huber_loss(pred, target, reduction=reduction, delta=delta)
     loss = huber(pred, target, delta)
-    if weight.dim() != loss.dim() or any(a not in (1, b) for a, b in zip(weight.shape, loss.shape, strict=True)):
+    # Broadcasting would take the samples of a mask (B, H, W) for channels.
+    is_ambiguous = 2 < weight.dim() < loss.dim() and len(weight) == len(loss) > 1
+    sides = zip(weight.shape[::-1], loss.shape[::-1], strict=False)
+    if is_ambiguous or weight.dim() > loss.dim() or any(a not in (1, b) for a, b in sides):
         raise InvalidValueError(
             f'weight must have the shape of pred, in which any dimension may have size 1. Got weight of shape '
             f'{tuple(weight.shape)} and pred of shape {tuple(pred.shape)}.'

@@ -38,7 +38,7 @@ def joint_step(
         The sum of G's losses, which backpropagates through ``output``, and the individual losses.
     """
     leaf = output.detach().requires_grad_()
-    with _weights_copied() if per_sample else nullcontext():
+    with weights_copied() if per_sample else nullcontext():
         joint = run_t(leaf)
     losses = losses_of_g(joint)
     loss = torch.stack([*losses.values()]).sum(0) if len(losses) > 1 else next(iter(losses.values()))
@@ -50,13 +50,14 @@ def joint_step(
     return result, losses
 
 
-def _weights_copied() -> torch.autograd.graph.saved_tensors_hooks:
+def weights_copied() -> torch.autograd.graph.saved_tensors_hooks:
     """Return a context in which the graph saves copies of the weights, so that it stays valid after T's update."""
 
     def pack(tensor: Tensor) -> Tensor:
         base = private(tensor, '_base', "reduction='none' needs more memory")
         is_weight = isinstance(tensor, nn.Parameter) or isinstance(base, nn.Parameter) or not hasattr(tensor, '_base')
-        return tensor.detach().clone() if is_weight else tensor.detach()
+        is_statistic = tensor.dim() == 1
+        return tensor.detach().clone() if is_weight or is_statistic else tensor.detach()
 
     return torch.autograd.graph.saved_tensors_hooks(pack, lambda tensor: tensor)
 

@@ -30,10 +30,11 @@ def apply_automatic_settings(model: Any, *, uses_plugin: bool) -> None:
     features = [each for each in setup.losses.values() if each.kind in FEATURE_LOSSES]
     if uses_plugin or features:  # a subclass of a feature loss has a name that is not the plugin's
         model.automatic_settings = {}
-        if state := setup.path('resume_state'):
-            names = {each.section['type'] for each in features}
+        if file := setup.path('resume_state'):
+            names, state = {each.section['type'] for each in features}, {}
             with suppress(CheckpointError):  # a fork may save its states in another format
-                model.automatic_settings = upgrade_automatic_settings(read_checkpoint(state), model.opt, names)
+                state = read_checkpoint(file)
+            model.automatic_settings = upgrade_automatic_settings(state, model.opt, names)
         _fit_grid_period(model, setup)
         _fit_antialiasing_weight(model, setup)
         _fit_feature_weights(model, setup, features)
@@ -87,12 +88,16 @@ def _fit_antialiasing_weight(model: Any, setup: Setup) -> None:
 def _fit_feature_weights(model: Any, setup: Setup, features: list[Loss]) -> None:
     """Scale the paper's feature losses, which are made for its Huber loss, to the run's pixel losses."""
     derives = choose(model, 'derives_feature_weight', bool(features))
+    in_pixel_opt = (each for each in setup.losses.values() if setup.slot_of(each.key) == ('pixel_opt',))
+    has_pixel_loss = any(setup.weight_of(x) for x in in_pixel_opt if x.kind not in (*FEATURE_LOSSES, 'CombinedLoss'))
     for loss in features:
         weight, pixels = derive_feature_weight(setup, loss) or (None, [])
         if pixels:
             names = ' and '.join(f'{dotted(each.key)} ({each.section["type"]})' for each in pixels)
             _set_default(loss, 'loss_weight', weight if derives else None, f"for the paper's balance with {names}")
-        elif weight and (setup.train('pixel_opt') or not setup.has_known_step):  # otherwise there is no pixel loss
+            if not (derives or 0.5 < (weight or 1) < 2):
+                get_logger().warning(f"For the paper's balance, set {dotted(loss.key)}.loss_weight: {weight:g}.")
+        elif weight and (has_pixel_loss or not setup.has_known_step):
             get_logger().warning(
                 f'{dotted(loss.key)}.loss_weight stays 1, because the strength of the pixel loss is unknown. Set it '
                 'to 1 if that loss is like HuberLoss, or to 100 if it is like an averaged L1 loss.'

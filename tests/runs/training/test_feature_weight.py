@@ -127,7 +127,9 @@ def test_fork_follows_its_pixel_loss_or_logs_that_it_is_unknown(host_log, train,
     assert any(KEY in line and 'unknown' in line for line in host_log) == (weight is None)
 
 
-@pytest.mark.parametrize(('pixel', 'is_logged'), [({'type': 'OwnPixels'}, True), (None, False)])
+@pytest.mark.parametrize(
+    ('pixel', 'is_logged'), [({'type': 'OwnPixels'}, True), (None, False), ({**L1, 'loss_weight': 0}, False)]
+)
 def test_stock_model_logs_an_unknown_pixel_loss_only_if_it_has_one(opt, host_log, pixel, is_logged):
     assert weight_in(build(opt, pixel_opt=pixel, perceptual_opt=FEATURES)) == 1
     assert any(KEY in line and 'unknown' in line for line in host_log) == is_logged
@@ -141,16 +143,38 @@ def test_stock_model_logs_an_unknown_pixel_loss_only_if_it_has_one(opt, host_log
         ({'type': 'OwnFeatures'}, True, 1),
         ({**FEATURES, 'loss_weight': 100}, True, 100),  # the user removes the weight that has become unnecessary
         (None, True, 100),
+        (None, False, 100),  # a run without the plugin, to which the user adds the loss
     ],
 )
-def test_run_of_an_earlier_release_keeps_its_weight(opt, tmp_path, before, has_options, weight):
+def test_run_of_an_earlier_release_keeps_its_weight(opt, tmp_path, host_log, before, has_options, weight):
     opt['train'].update(pixel_opt=L1, perceptual_opt=before)
     resume(opt, build(opt), tmp_path, automatic_settings={}, options=opt if has_options else None)
     after = {'type': (before or FEATURES)['type']}
     model = build(opt, perceptual_opt=after)
     assert weight_in(model) == weight
+    assert any(f'set {KEY}: 100' in line for line in host_log) == (weight == 1)
     resume(opt, model, tmp_path)
     assert weight_in(build(opt, perceptual_opt=after)) == weight
+
+
+def test_state_that_the_plugin_cannot_read_keeps_the_derived_weight(opt, tmp_path):
+    opt['train'].update(pixel_opt=L1, perceptual_opt=FEATURES)
+    (tmp_path / '1.state').write_bytes(b'another format')
+    opt['path']['resume_state'] = str(tmp_path / '1.state')
+    assert weight_in(build(opt)) == 100
+
+
+def test_sum_in_a_custom_video_model_is_unknown(host_log):
+    class ForkModel:
+        def __init__(self, opt):
+            self.opt = opt
+
+    check_options_of(ForkModel)
+    data = {'train': {'gt_size': 64, 'batch_size_per_gpu': 2, 'num_frame': 5}}
+    train = {'pixel_opt': L1 | SUM, 'perceptual_opt': dict(FEATURES)}
+    with pytest.raises(ValueError, match='reduction: mean'):
+        ForkModel({'is_train': True, 'datasets': data, 'train': train})
+    assert any(KEY in line and 'unknown' in line for line in host_log)
 
 
 @pytest.mark.parametrize(('pixel', 'weight'), [(L1, 100), ({'type': 'CharbonnierLoss', **SUM}, 100 * COUNT)])

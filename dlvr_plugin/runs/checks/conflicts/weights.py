@@ -65,7 +65,9 @@ def _slope(setup: Setup, pixel: Loss, loss: Loss, delta: float) -> float:
         own = number(pixel.arguments.get('delta'), _PAPER_DELTA)
         slope = delta if own in (_PAPER_DELTA, delta) else min(own, _MSE_GRADIENT / 2)
     if pixel.arguments.get('reduction') == 'sum':
-        slope *= _values_per_batch(setup, unknown_crop=0) if _is_beside(setup, pixel, loss) else 0
+        has_frames = number(value_at(setup.opt, ('datasets', 'train', 'num_frame'))) > 1
+        is_countable = setup.has_known_step or _has_clips(setup) or not has_frames  # a custom step may restore all
+        slope *= _values_per_batch(setup, unknown_crop=0) if is_countable and _is_beside(setup, pixel, loss) else 0
     return slope * setup.weight_of(pixel)
 
 
@@ -175,14 +177,17 @@ def _matching_weight(section: Mapping[str, Any], key: str, default: float) -> fl
     return weight or (number(section.get('relation_weight')) if key == 'content_weight' else 0)
 
 
+def _has_clips(setup: Setup) -> bool:
+    return setup.opt.get('generator_type') == 'recurrent' or setup.is_a('VideoRecurrentModel')
+
+
 def _values_per_batch(setup: Setup, unknown_crop: int = _UNKNOWN_CROP) -> int:
     """Estimate the number of values in the generator's output on one GPU."""
     opt = setup.opt
     size, batch, frames = (
         value_at(opt, ('datasets', 'train', name)) for name in ('gt_size', 'batch_size_per_gpu', 'num_frame')
     )
-    has_clips = opt.get('generator_type') == 'recurrent' or setup.is_a('VideoRecurrentModel')
-    num_frames = max(number(frames), 1) if has_clips else 1
+    num_frames = max(number(frames), 1) if _has_clips(setup) else 1
     channels = number(value_at(opt, ('network_g', 'num_out_ch')), 3)
     return int(number(batch) * num_frames * channels * number(size or opt.get('gt_size'), unknown_crop) ** 2)
 
