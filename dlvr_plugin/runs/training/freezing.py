@@ -17,7 +17,6 @@ from dlvr_plugin.archs import spec_of
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.declarations import check_value
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.names import nearest, shorten
 from dlvr_plugin.core.program import RUN_RESOURCES
 from dlvr_plugin.options.capabilities import capabilities_of
@@ -152,12 +151,15 @@ def _keep_pretrained_statistics(model: Any, net: nn.Module) -> None:
     """Apply the default of ``train.freeze_norm_g``. Small batches would replace the statistics with worse ones."""
     opt, norms = model.opt, _norm_layers(net)
     has_file = value_at(opt, ('path', 'pretrain_network_g')) or value_at(opt, ('network_g', 'type')) == 'SpandrelNet'
-    loaded = list(norms) if has_file and not isinstance(net, torch.jit.ScriptModule) else []  # it accepts no hooks
-    # A layer that the file lacks needs its statistics. A custom model may load the file in any way.
-    if loaded and not (Setup(opt).loads_strictly and is_known_code(type(model))):
-        means = {name: getattr(each, 'running_mean', None) for name, each in norms.items()}
-        loaded = [name for name, mean in means.items() if torch.is_tensor(mean) and mean.any()]
+    may_freeze = has_file and not isinstance(net, torch.jit.ScriptModule)  # it accepts no hooks
+    loaded = [name for name, layer in norms.items() if may_freeze and _has_learned(layer)]
     _keep_statistics(model, net, [name for name in choose(model, 'frozen_norms', loaded) or () if name in norms])
+
+
+def _has_learned(layer: nn.Module) -> bool:
+    """Return False for the initial statistics, which remain if the file lacks the layer or is an initialization."""
+    found = ((getattr(layer, name, None), initial) for name, initial in (('running_mean', 0), ('running_var', 1)))
+    return any(torch.is_tensor(value) and (value != initial).any() for value, initial in found)
 
 
 def freeze_generator(model: Any) -> None:

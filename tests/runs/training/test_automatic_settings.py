@@ -111,7 +111,7 @@ def test_ema_of_a_short_run_follows_the_training_and_resumes_exactly(entry_point
 
 @pytest.mark.parametrize(
     ('start', 'option', 'steps'),
-    [('pretrained', None, 0), ('pretrained', False, 2), ('partial', None, 2), (None, None, 2)],
+    [('pretrained', None, 0), ('pretrained', False, 2), ('partial', None, 2), ('initial', None, 2), (None, None, 2)],
 )
 def test_pretrained_statistics_are_kept_also_after_resuming(
     entry_point, opt, tmp_path, monkeypatch, start, option, steps
@@ -125,10 +125,11 @@ def test_pretrained_statistics_are_kept_also_after_resuming(
     monkeypatch.setattr(arch, '__init__', initialize)
     opt['train']['freeze_norm_g'], opt['path']['strict_load_g'] = option, start != 'partial'
     if start:
+        learned = {} if start == 'initial' else {'conv_first.1.running_mean': torch.full((4,), 0.1)}
         start_from(
             opt,
             tmp_path / 'a.pth',
-            lambda all_: {k: v for k, v in all_.items() if start != 'partial' or 'first.1' not in k},
+            lambda all_: {k: v for k, v in (all_ | learned).items() if start != 'partial' or 'first.1' not in k},
         )
     assert entry_point(opt) == 0
     opt['train']['total_iter'] = 2
