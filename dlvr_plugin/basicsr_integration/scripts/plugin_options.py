@@ -45,12 +45,6 @@ def reject_ignored_options(opt: Mapping[str, Any], capabilities: Capabilities) -
     """Raise InvalidValueError if the script's training loop would silently ignore one of the plugin's options."""
     if not opt['is_train']:
         return
-    total, init_iters = (int(opt['train'].get(key) or 0) for key in ('total_iter', 'init_t_iters'))
-    if init_iters > total:
-        raise InvalidValueError(
-            f'train.init_t_iters is {init_iters}, which exceeds total_iter ({total}), so the generator would never '
-            'be trained. Decrease init_t_iters or increase total_iter.'
-        )
     ignored = list(capabilities.loop_options)
     if capabilities.has_safeguards:
         options = read_run_options(opt, capabilities.loop_options)

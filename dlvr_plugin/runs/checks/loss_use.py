@@ -2,6 +2,7 @@
 
 A custom model may start a loss at any iteration. The mistake is therefore certain only if no code refers to the loss,
 which stops the run after its first steps, or if a whole run has not called the loss, which is an error after saving.
+A short trial is no whole run.
 
 Forks that have another name or no registries also use this module, so it does not import BasicSR.
 """
@@ -34,6 +35,7 @@ from dlvr_plugin.losses.loss_lookup import find_loss
 from dlvr_plugin.losses.targets import find_frame_keys
 from dlvr_plugin.method._runtime.calls import RECORDS
 from dlvr_plugin.options.yaml_reader import KeyPath, OptionsError, dotted, typed_sections, value_at
+from dlvr_plugin.runs.checks.conflicts.setup import Setup
 from dlvr_plugin.runs.checks.model_code import ModelCode
 from dlvr_plugin.weights.held_losses import LOSS_OPTIONS, log_recipes, modules_of
 
@@ -41,7 +43,7 @@ PATIENCE = 3
 """The number of generator steps after which a loss that has not been called is reported."""
 _T: KeyPath = ('network_t',)  # stands for the losses of a model with a loss network, which its host model must call
 _CALL_T = "Add the result of self.cri_perceptual(output, gt) to the host model's loss, or choose another host_model."
-_MAY_BE_LATE = 'Ignore this if the model delays it on purpose. A run that never calls it ends with an error.'
+_MAY_BE_LATE = 'Ignore this if the model delays it on purpose. A full run that never calls it ends with an error.'
 _VERDICTS = itertools.count()  # one process group may serve several runs
 _HAS_KWARGS = 'with_kwargs' in inspect.signature(nn.Module.register_forward_hook).parameters
 
@@ -461,14 +463,14 @@ class LossUse:
         warn: Callable[[str], object] | None = None,
     ) -> None:
         """Decide as ``reject`` does, which would import BasicSR."""
-        is_whole_run = is_final and self._first_iter == 1
+        is_whole_run = is_final and self._first_iter == 1 and not Setup(self._opt).is_trial
         certain = {key: each for key, each in found.items() if each.is_unreachable or is_whole_run}
         if certain:
             remark = (
                 'The saved weights were trained without it.' if is_final else "The model's code never refers to it."
             )
         else:
-            remark = 'Ignore this if the model ends it on purpose.' if is_final else _MAY_BE_LATE
+            remark = 'Ignore this if the model uses it only in other iterations.' if is_final else _MAY_BE_LATE
         facts = ' '.join(f'{each.fact} {when}.' for each in (certain or found).values())
         message = f'{facts} {remark}'
         self._reported = [each for each in self._sections if each.key in (certain or found)]

@@ -292,7 +292,7 @@ def watch_first_steps(model: Any) -> None:
 def _try_later_losses(model: Any) -> None:
     """Call the losses without a state that a model will use only after the phase in which T is trained."""
     parts, train = vars(model), model.opt['train']
-    is_waiting = parts.get('generator_iter', 1) < 1 and (train.get('init_t_iters') or 0) < train['total_iter']
+    is_waiting = parts.get('generator_iter', 1) < 1 and (train.get('init_t_iters') or 0) != train['total_iter']
     # A GAN model may reshape the frames for its losses.
     if not is_waiting or 'cri_gan' in parts or not torch.is_tensor(model.output):
         return

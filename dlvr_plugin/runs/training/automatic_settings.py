@@ -35,6 +35,7 @@ def apply_automatic_settings(model: Any, *, uses_plugin: bool) -> None:
             with suppress(CheckpointError):  # a fork may save its states in another format
                 state = read_checkpoint(file)
             model.automatic_settings = upgrade_automatic_settings(state, model.opt, names)
+        _drop_ignored_arguments(features)
         _fit_grid_period(model, setup)
         _fit_antialiasing_weight(model, setup)
         _fit_feature_weights(model, setup, features)
@@ -58,6 +59,13 @@ def _set_default(loss: Loss, name: str, value: float | None, reason: str) -> Non
     else:
         loss.section[name] = value
         get_logger().info(f'{key} defaults to {value:g}, {reason}.')
+
+
+def _drop_ignored_arguments(features: list[Loss]) -> None:
+    """Remove what the check ``ignored_options`` has let pass, because the constructor would reject it."""
+    for loss in features:
+        for name in loss.idle_defaults:
+            loss.section.pop(name, None)
 
 
 def _fit_grid_period(model: Any, setup: Setup) -> None:

@@ -31,9 +31,9 @@ ERRORS = [
     ({PIXEL: SUM, PERCEPTUAL: LEARNED}, f'{PIXEL}.reduction', 'outweighed_loss'),
     ({**SPACE, PIXEL: {**SUM, 'type': 'HuberLoss'}}, f'{PIXEL}.reduction', 'outweighed_loss'),
     *(({**EDVR, 'train.tsa_iter': each}, 'train.tsa_iter', IDLE) for each in (1, 300, 50_000)),
-    ({**SPACE, **EDVR, 'model_type': SPACE['model_type'], 'host_model': 'EDVRModel', 'train.init_t_iters': 200,
-      'train.tsa_iter': 150}, 'train.tsa_iter', IDLE),
-    ({**SPACE, 'train.init_t_iters': 301}, 'train.init_t_iters', None),
+    ({**SPACE, **EDVR, 'model_type': SPACE['model_type'], 'host_model': 'EDVRModel', 'train.init_t_iters': 50,
+      'train.tsa_iter': 260}, 'train.tsa_iter', IDLE),
+    ({**SPACE, 'train.total_iter': 600, 'train.init_t_iters': 601}, 'train.init_t_iters', IDLE),
     ({PERCEPTUAL: {**FROZEN, 'train_t': True, 'init_t_iters': 301}}, f'{PERCEPTUAL}.init_t_iters', IDLE),
     *(({**each, 'train.net_d_init_iters': 300}, 'train.net_d_init_iters', IDLE) for each in (SRGAN, REAL, CLIPS_GAN)),
     ({**SRGAN, 'train.net_d_iters': 301}, 'train.net_d_iters', IDLE),
@@ -152,6 +152,7 @@ def test_warm_up_of_edvr_may_outlast_a_run_only_if_layers_are_new(entry_point, c
     torch.save({'params': {k: v for k, v in weights.items() if is_complete or 'fusion' not in k}}, clip_root / 'a.pth')
     opt['path'].update(pretrain_network_g=str(clip_root / 'a.pth'), strict_load_g=False)
     opt['train'].update(tsa_iter=50_000, total_iter=1, pixel_opt={'type': 'HuberLoss'})
+    opt['train']['scheduler'] = {**COSINE, 'periods': [1]}  # not a trial
     assert entry_point(opt) == code
 
 

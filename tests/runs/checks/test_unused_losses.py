@@ -291,7 +291,8 @@ def test_printed_options_train_with_the_loss(entry_point, options, host_log, tmp
     ],
 )
 def test_only_the_unused_option_is_named(entry_point, options, host_log, model, train, name):
-    assert entry_point(options(model, total_iter=1, **train)) == 1
+    schedule = {'type': 'MultiStepLR', 'milestones': [1], 'gamma': 0.5}  # not a trial
+    assert entry_point(options(model, total_iter=1, scheduler=schedule, **train)) == 1
     (warning,) = reports(host_log)
     assert f'{name} is not used' in warning
     assert warning.count('is not used') == 1
@@ -374,6 +375,12 @@ def test_run_that_never_calls_its_loss_fails_after_saving_and_validating(
     assert any('allow: [unused_loss]' in line for line in host_log) == bool(code)
     assert any('# psnr' in line for line in host_log)
     assert (tmp_path / 'experiments/tiny/models/net_g_latest.pth').exists()
+
+
+@pytest.mark.parametrize(('model', 'code'), [(StartsLate, 0), (DeclaresStart, 0), (NeverCalls, 1)])
+def test_trial_may_end_before_a_late_loss(entry_point, options, host_log, model, code):
+    assert entry_point(options(model, total_iter=2, perceptual_opt=HUBER)) == code
+    assert len(reports(host_log)) == 1
 
 
 @pytest.mark.parametrize(('model', 'code'), [(NeverCalls, 1), (EndsEarly, 0)])

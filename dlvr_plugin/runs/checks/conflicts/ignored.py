@@ -18,6 +18,7 @@ _OF_GRID = {name: SETTINGS[name] for name in ('grid_weight', 'alias_weight')}
 def find_ignored_options(setup: Setup) -> Iterator[Problem]:
     """Yield a problem for each explicit option of a loss, a model or a network that cannot take effect."""
     for key, loss in setup.losses.items():
+        yield from _ignored(key, loss.section, loss.idle_defaults, 'T is frozen', 'set train_t: true')
         if not is_own(loss.cls):  # a subclass may use the argument itself
             continue
         section = loss.section
@@ -59,7 +60,7 @@ def _ignored(
     key: KeyPath, section: Mapping[str, Any], defaults: Mapping[str, Any], cause: str, fix: str
 ) -> Iterator[Problem]:
     for name, default in defaults.items():
-        if (value := section.get(name)) and value != default:
+        if ((value := section.get(name)) or value is False) and value != default:
             message = f'is {value}, but has no effect, because {cause}. Remove it, or {fix}.'
             yield Problem((*key, name), message, check='ignored_options')
 

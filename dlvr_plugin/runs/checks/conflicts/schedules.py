@@ -6,18 +6,23 @@ A slow EMA is corrected instead (``automatic_settings``), and ``freezing`` rejec
 from collections import Counter
 from collections.abc import Iterator
 from itertools import accumulate, pairwise
-from typing import Any
 
-from dlvr_plugin.options.yaml_reader import Problem
+from dlvr_plugin.core.mistakes import Check
+from dlvr_plugin.options.yaml_reader import KeyPath, Problem
 from dlvr_plugin.runs.checks.conflicts.setup import Setup, number
 
 _NEGLIGIBLE = 0.01  # as a fraction of the iterations, or of the learning rate
+_IDLE = 'the generator is not trained. Lower it, or raise total_iter.'
 
 
 def find_idle_schedules(setup: Setup) -> Iterator[Problem]:
     """Yield a problem for each warm-up, phase or learning rate with which the run ends before it has an effect."""
     steps = setup.iterations
-    if steps <= bool(number(setup.train('init_t_iters'), 0)):  # a run that trains T may end with one generator step
+    only_t = int(number(setup.train('init_t_iters'), 0))
+    if -only_t < steps < 0:
+        message = f'is {only_t}, but total_iter includes these iterations and is only {steps + only_t}, so {_IDLE}'
+        yield _too_late(setup, ('train', 'init_t_iters'), message, is_own=setup.is_a('LossNetworkModel'))
+    if steps <= bool(only_t):  # a run that trains T may end with one generator step
         return
     yield from find_endless_tsa(setup, is_loaded=setup.loads_strictly)
     yield from _find_random_flow(setup)
@@ -26,6 +31,17 @@ def find_idle_schedules(setup: Setup) -> Iterator[Problem]:
     if (warmup := number(setup.train('warmup_iter'), 0)) > max(steps / 2, 1):
         message = f'is {warmup:.0f}, which is over half of the {steps} generator steps. Set it to {steps // 10 or -1}.'
         yield Problem(('train', 'warmup_iter'), message, is_harmless=True)
+
+
+def _too_late(setup: Setup, key: KeyPath, message: str, *, is_own: bool = False) -> Problem:
+    """Return an error for a phase that outlasts the run, or a warning if the run is a trial.
+
+    ``is_own`` is True for a phase of the plugin's model, which is certain with any host model.
+    """
+    if setup.is_trial:
+        return Problem(key, f'{message} Continuing, because the run seems to be a short trial.', is_harmless=True)
+    check: Check = 'untrained_generator'
+    return Problem(key, message, check=check) if is_own else setup.mistake(key, message, check)
 
 
 def _describe_endless(setup: Setup, name: str) -> str | None:
@@ -43,10 +59,12 @@ def find_endless_tsa(setup: Setup, *, is_loaded: bool) -> Iterator[Problem]:
     """
     if setup.is_a('EDVRModel') and (start := _describe_endless(setup, 'tsa_iter')):
         message = f'{start}, so only the fusion layers are trained. To train the whole network, set tsa_iter: ~.'
-        if is_loaded and setup.path('pretrain_network_g') and not setup.path('resume_state'):
-            yield setup.mistake(('train', 'tsa_iter'), message, 'untrained_generator')
-        else:
+        if not (is_loaded and setup.path('pretrain_network_g')) or setup.path('resume_state'):
             yield Problem(('train', 'tsa_iter'), message, is_harmless=True)
+        elif number(setup.train('tsa_iter')) > 1:
+            yield _too_late(setup, ('train', 'tsa_iter'), message)
+        else:
+            yield setup.mistake(('train', 'tsa_iter'), message, 'untrained_generator')
 
 
 def _find_random_flow(setup: Setup) -> Iterator[Problem]:
@@ -67,17 +85,17 @@ def _find_endless_phases(setup: Setup) -> Iterator[Problem]:
     steps, (skipped, interval) = setup.iterations, setup.gan_schedule
     if steps // interval <= skipped // interval:
         name, value = ('net_d_init_iters', skipped) if skipped >= steps else ('net_d_iters', interval)
-        message = f'is {value}, so none of the {steps} iterations trains the generator. Lower it, or raise total_iter.'
-        yield setup.mistake(('train', name), message, 'untrained_generator')
+        yield _too_late(setup, ('train', name), f'is {value}, but the run has {steps} iterations, so {_IDLE}')
         return
     calls = (number(setup.train('total_iter')) // interval - skipped // interval) * number(setup.train('accum_iter'))
     for key, loss in setup.losses.items():
-        if loss.kind == 'DiscriminativeSpaceLoss' and (only_t := number(loss.section.get('init_t_iters'), 0)) > calls:
+        only_t = number(loss.section.get('init_t_iters'), 0)
+        if loss.kind == 'DiscriminativeSpaceLoss' and only_t > calls and not loss.idle_defaults:
             message = (
                 f'is {only_t:.0f}, but the run ends after {calls:.0f} updates of T, so this loss never trains the '
                 'generator. Lower it, or raise total_iter.'
             )
-            yield setup.mistake((*key, 'init_t_iters'), message, 'untrained_generator')
+            yield _too_late(setup, (*key, 'init_t_iters'), message)
 
 
 def _find_zero_rates(setup: Setup) -> Iterator[Problem]:
@@ -86,7 +104,7 @@ def _find_zero_rates(setup: Setup) -> Iterator[Problem]:
         yield setup.mistake(('train', 'optim_g', 'lr'), message, 'untrained_generator')
         return
     steps, key = setup.iterations, ('train', 'scheduler')
-    if not (spans := _rate_spans(setup.train('scheduler'), steps)) or sum(length for length, _ in spans) < steps:
+    if not (spans := _rate_spans(setup)) or sum(length for length, _ in spans) < steps:
         return
     active = sum(length for length, factor in spans if factor)
     advice = 'Check its milestones or periods, which count iterations, and its gamma and restart_weights.'
@@ -98,24 +116,21 @@ def _find_zero_rates(setup: Setup) -> Iterator[Problem]:
         yield Problem(key, message, is_harmless=True)
 
 
-def _rate_spans(scheduler: Any, steps: int) -> list[tuple[int, float]]:
+def _rate_spans(setup: Setup) -> list[tuple[int, float]]:
     """Return the length and the largest factor of each part of one of BasicSR's learning rate schedules.
 
-    >>> _rate_spans({'type': 'MultiStepLR', 'milestones': [2, 50], 'gamma': 0.5}, 10)
+    >>> scheduler = {'type': 'MultiStepLR', 'milestones': [2, 50], 'gamma': 0.5}
+    >>> _rate_spans(Setup({'train': {'scheduler': scheduler, 'total_iter': 10}}))
     [(2, 1), (8, 0.5)]
     """
-
-    def listed(name: str, *default: float) -> list[float]:
-        return list(map(number, value)) if isinstance(value := scheduler.get(name), (list, tuple)) else [*default]
-
-    kind = scheduler.get('type') if isinstance(scheduler, dict) else None
+    kind, steps, weights = setup.train('scheduler', 'type'), setup.iterations, setup.schedule('restart_weights') or [1]
     if kind == 'CosineAnnealingRestartLR':
-        ends = [min(int(each), steps) for each in accumulate(listed('periods'), initial=0.0)]
-        return list(zip((end - start for start, end in pairwise(ends)), listed('restart_weights', 1), strict=False))
+        ends = [min(int(each), steps) for each in accumulate(setup.schedule('periods'), initial=0.0)]
+        return list(zip((end - start for start, end in pairwise(ends)), weights, strict=False))
     if kind not in ('MultiStepLR', 'MultiStepRestartLR'):
         return []
-    restarts = dict(zip(listed('restarts', 0), listed('restart_weights', 1), strict=False))
-    milestones, gamma = Counter(listed('milestones')), min(number(scheduler.get('gamma'), 0.1), 1)
+    restarts = dict(zip(setup.schedule('restarts') or [0], weights, strict=False))
+    milestones, gamma = Counter(setup.schedule('milestones')), min(number(setup.train('scheduler', 'gamma'), 0.1), 1)
     changes = sorted({0, steps, *(int(each) for each in (*restarts, *milestones) if 0 < each < steps)})
     spans, factor = [], 1.0
     for start, end in pairwise(changes):

@@ -23,6 +23,8 @@ _TRAINING_METHODS = (
 PIXEL_LOSSES = ('L1Loss', 'MSELoss', 'CharbonnierLoss', 'PSNRLoss')
 """The names of the pixel losses of BasicSR and its forks."""
 _GAN_MODELS = ('SRGANModel', 'VideoRecurrentGANModel', 'HiFaceGANModel')
+_OF_LEARNING_T = ('lr', 'bn_statistics', 'init_t_iters', 'synchronize')
+_LONGEST_TRIAL = 500  # iterations; the recommended fine-tuning has 800
 
 
 def number(value: Any, default: float = 1.0) -> float:
@@ -50,6 +52,13 @@ class Loss(NamedTuple):
     def kind(self) -> str:
         """The name of the plugin's class that the loss is or inherits from, or ''."""
         return next((each.__name__ for each in getattr(self.cls, '__mro__', ()) if is_own(each)), '')
+
+    @property
+    def idle_defaults(self) -> dict[str, Any]:
+        """The defaults of the arguments that have no effect because T is frozen, or an empty dict."""
+        if self.kind != 'DiscriminativeSpaceLoss' or not is_own(self.cls.__init__) or self.arguments['train_t']:
+            return {}
+        return {name: inspect.signature(self.cls).parameters[name].default for name in _OF_LEARNING_T}
 
     def leaves_default(self, name: str) -> bool:
         """Return True if an argument has the plugin's default. A subclass's constructor may pass its own value."""
@@ -94,6 +103,21 @@ class Setup:
     def iterations(self) -> int:
         """The number of iterations after the initial phase of T. The generator's schedules count only these."""
         return int(number(self.train('total_iter'), 0) - number(self.train('init_t_iters'), 0))
+
+    def schedule(self, name: str) -> list[float]:
+        """Return a list of numbers in ``train.scheduler``, or an empty one."""
+        return list(map(number, value)) if isinstance(value := self.train('scheduler', name), (list, tuple)) else []
+
+    @property
+    def is_trial(self) -> bool:
+        """Whether the run is only the start of a longer one, so that it may end before a phase or a loss begins.
+
+        A learning rate schedule that ends within the run shows that its length is the intended one.
+        """
+        periods, milestones = sum(self.schedule('periods')), self.schedule('milestones')
+        longest = max(_LONGEST_TRIAL, (number(self.train('init_t_iters'), 0) + periods) / 100)
+        end = periods or max(milestones, default=math.inf)
+        return number(self.train('total_iter')) <= longest and self.iterations < end
 
     @property
     def gan_schedule(self) -> tuple[int, int]:
