@@ -45,9 +45,9 @@ def log_start(opt: Mapping[str, Any]) -> None:
         f'{opt["name"]}: dlvr_plugin {__version__}, BasicSR {basicsr_version}, PyTorch {torch.__version__}, '
         f'torchvision {torchvision.__version__}, Python {sys.version.split()[0]}'
     )
-    for note in opt.get('notes', ()):
+    for note in opt.get('_notes', ()):
         logger.info(note)
-    for warning in opt.get('warnings', ()):
+    for warning in opt.get('_warnings', ()):
         logger.warning(warning)
     logger.debug(dict2str(opt))
 
@@ -76,11 +76,10 @@ def set_up_log(file: Path) -> logging.Logger:
     if get_dist_info()[0] != 0:
         return logger
     logger.setLevel(logging.DEBUG)
-    to_file = _open_file(file)
+    _close_after_run(to_file := _open_file(file))
     for record in buffered:
         to_file.handle(record)
     logger.addHandler(to_file)
-    _close_after_run(to_file)
     if buffered:
         logger.info(f'The full options and network structures are logged to {file}.')
     return logger
@@ -95,8 +94,7 @@ def open_script_log(
     """
     logger, file = get_logger(*args, **kwargs), kwargs.get('log_file')
     if file is not None and get_dist_info()[0] == 0:
-        for handler in [each for each in logger.handlers if isinstance(each, _BufferHandler) or each.name == _RUN_LOG]:
-            _close(handler)
+        close_run_log()
         opened = (each for each in logger.handlers if getattr(each, 'baseFilename', '') == os.path.abspath(file))
         logger.addHandler(handler := next(opened, None) or _open_file(file))
         if isinstance(stream := getattr(handler, 'stream', None), io.TextIOWrapper):
@@ -109,6 +107,13 @@ def open_script_log(
                 RUN_RESOURCES.callback(console.removeFilter, _is_no_listing)
             logger.info(f'The full options and network structures are logged to {file}.')
     return logger
+
+
+def close_run_log() -> None:
+    """Close the log file that a failed run has left open for its error."""
+    for handler in list(logging.getLogger('basicsr').handlers):
+        if isinstance(handler, _BufferHandler) or handler.name == _RUN_LOG:
+            _close(handler)
 
 
 def _open_file(file: str | Path) -> logging.Handler:

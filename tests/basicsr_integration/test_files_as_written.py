@@ -32,7 +32,6 @@ def test_top_level_key_may_hold_anchors(entry_point, opt):
 
 def test_loose_values_and_leftovers_are_warnings(pipeline, opt, host_log):
     changes = {
-        'tile': {'tile_size': 256, 'tile_pad': 32},
         'path.strict_load': True,
         'path.resume_state': '',
         'datasets.train.name': 'DIV2K/sub',

@@ -235,6 +235,6 @@ def test_train_command_accepts_hyphenated_local_rank_flag(clip_root, tmp_path, m
     )
 
 
-def test_init_t_iters_cannot_exceed_total_iter(clip_root, pipeline):
-    with pytest.raises(InvalidValueError, match=r'init_t_iters.*total_iter \(2\).*150'):
-        pipeline(tiny_options(clip_root, init_t_iters=150, total_iter=2))
+def test_init_t_iters_cannot_exceed_total_iter_of_a_full_run(clip_root, pipeline):
+    with pytest.raises(InvalidValueError, match=r'init_t_iters.*1500.*total_iter.*1200'):
+        pipeline(tiny_options(clip_root, init_t_iters=1500, total_iter=1200))

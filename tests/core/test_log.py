@@ -1,6 +1,7 @@
 """Tests for the routing of log messages to the console and the log file."""
 
 import logging
+from pathlib import Path
 
 import pytest
 from basicsr.utils import get_root_logger
@@ -40,6 +41,15 @@ def test_options_and_network_listings_are_logged_only_to_file(tmp_path, screen):
     assert all(message in text for message in screen)
 
 
+@pytest.mark.skipif(not Path('/dev/full').exists(), reason='requires Linux')
+def test_buffered_messages_on_a_full_disk_cause_one_warning(screen, monkeypatch):
+    monkeypatch.setattr(logging.Handler, 'handleError', lambda *call: screen.append('Traceback'))
+    log_start({'name': 'my_run'})
+    set_up_log(Path('/dev/full'))
+    assert 'Traceback' not in screen
+    assert sum('No space left' in each for each in screen) == 1
+
+
 def test_new_run_stops_logging_to_previous_file(tmp_path, screen):
     for name in ('one', 'two'):
         set_up_log(tmp_path / f'{name}.log')
@@ -51,7 +61,7 @@ def test_new_run_stops_logging_to_previous_file(tmp_path, screen):
 
 def test_log_file_includes_buffered_startup_messages(tmp_path, screen):
     log_start({'name': 'failed', 'scale': 4})  # a run that failed before it had a log file
-    log_start({'name': 'my_run', 'scale': 2, 'notes': ['a note']})
+    log_start({'name': 'my_run', 'scale': 2, '_notes': ['a note']})
     get_root_logger().debug('details')
     print_network('EDVR(\n  (conv): Conv2d()\n)')
     get_root_logger().warning('A warning.')

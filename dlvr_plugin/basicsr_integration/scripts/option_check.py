@@ -44,7 +44,7 @@ _CONTINUING = 'Continuing, because custom code may accept these options.'
 _ACCEPTED = "Continuing, because BasicSR's scripts accept these options."
 # The keys of earlier BasicSR versions, and of the models and datasets of HAT, Restormer and NAFNet.
 _LEFTOVERS = re.compile(
-    r'description|tile|path\.strict_load|train\.(use_grad_clip|mixing_augs)'
+    r'path\.strict_load|train\.(use_grad_clip|mixing_augs)'
     r'|val\.(window_size|rgb2bgr|use_image|max_minibatch|grids)'
     r'|datasets\.\w+\.(use_flip|geometric_augs|mini_batch_sizes|iters|gt_sizes)'
 )

@@ -12,6 +12,7 @@ from dlvr_plugin.core.registries import ARCH_REGISTRY
 from dlvr_plugin.core.system import unused_gpu_problem
 from dlvr_plugin.core.typed_values import show_number
 from dlvr_plugin.options.locations import distinct_names
+from dlvr_plugin.options.own_keys import resembles_option
 from dlvr_plugin.options.registered import is_of_basicsr
 from dlvr_plugin.options.run import run_options
 from dlvr_plugin.options.run_options import DivergenceOptions
@@ -112,12 +113,6 @@ def _find_ignored(opt: Mapping[str, Any]) -> Iterator[tuple[KeyPath, str]]:
 
 def _check_schedules(train: Mapping[str, Any]) -> Iterator[tuple[KeyPath, str]]:
     total, init_iters = int(train['total_iter']), train.get('init_t_iters') or 0
-    if init_iters > total:
-        yield (
-            ('train', 'init_t_iters'),
-            f'must be at most total_iter ({total}), which includes these iterations, got {init_iters}.',
-        )
-        return
     for name, last in (('scheduler', total - init_iters), ('scheduler_t', total)):
         options = train.get(name) or {}
         key: KeyPath = ('train', name)
@@ -159,9 +154,19 @@ def check_types(opt: dict[str, Any], *, is_train: bool) -> tuple[dict[str, Any],
     if found := find_training_set(opt, is_train=is_train):  # a test that is allowed to continue ignores these
         opt = {key: value for key, value in opt.items() if key not in ('train', 'deterministic')}
         opt['datasets'] = {key: value for key, value in opt['datasets'].items() if key != 'train'}
-    checked = run_options(is_train).check(opt, (), found)
+    checked = _check_keys(opt, found, is_train=is_train)
     _expand_home(checked)
     return checked, [each for each in found if not each.is_harmless]
+
+
+def _check_keys(opt: dict[str, Any], found: list[Problem], *, is_train: bool) -> dict[str, Any]:
+    """Apply the schema, and drop each top-level key that resembles no option with only a warning."""
+    checked: dict[str, Any] = run_options(is_train).check(opt, (), found)
+    for index, each in enumerate(found):
+        if each.check == 'unknown_options' and len(each.key) == 1 and not resembles_option(opt, each.key[0]):
+            found[index] = Problem(each.key, 'is not an option, and is ignored.', is_harmless=True)
+            checked = {name: value for name, value in checked.items() if name != each.key[0]}
+    return checked
 
 
 def find_training_set(opt: Mapping[str, Any], *, is_train: bool) -> list[Problem]:
@@ -177,16 +182,19 @@ def find_training_set(opt: Mapping[str, Any], *, is_train: bool) -> list[Problem
 def find_unread_options(document: Document, *, is_train: bool) -> list[str]:
     """Return a warning for each option of BasicSR that the chosen class does not read."""
     found: list[Problem] = []
-    run_options(is_train).check(document.value, (), found)
-    return _report(document, [each for each in found if each.is_harmless])
+    _check_keys(document.value, found, is_train=is_train)
+    return _report_warnings(document, found)
 
 
 def find_warnings(document: Document, *, is_train: bool) -> list[str]:
     """Return a warning for each key and each loss in the option file that has no effect."""
     found: list[Problem] = []
-    checked = run_options(is_train).check(document.value, (), found)
-    found += find_doubtful_conflicts(checked)
-    return _report(document, [each for each in found if each.is_harmless])
+    checked = _check_keys(document.value, found, is_train=is_train)
+    return _report_warnings(document, [*found, *find_doubtful_conflicts(checked)])
+
+
+def _report_warnings(document: Document, found: Sequence[Problem]) -> list[str]:
+    return _report(document, [each for each in found if each.is_harmless and each.key not in document.anchors])
 
 
 def check_options(document: Document, *, is_train: bool, num_gpu: int | None = None) -> dict[str, Any]:

@@ -29,7 +29,7 @@ def parse_options(
 
     Returns:
         A tuple ``(opt, args)`` of the options, including derived values, and the parsed command-line arguments. The
-        optional ``opt['notes']`` and ``opt['warnings']`` contain log messages about paths and ineffective options.
+        optional ``opt['_notes']`` and ``opt['_warnings']`` contain log messages about paths and ineffective options.
         ``args.given`` contains only the user-specified options, which are saved in training states.
 
     Raises:
@@ -80,9 +80,9 @@ def complete_options(
             dataset['scale'] = opt['scale']
     _set_folders(opt, root, is_train)
     if notes:
-        opt['notes'] = notes
+        opt['_notes'] = notes
     if warnings := resolve_devices(opt, opt['num_gpu']) + find_warnings(document, is_train=is_train):
-        opt['warnings'] = warnings
+        opt['_warnings'] = warnings
     return opt, given
 
 

@@ -92,7 +92,7 @@ def test_error_report_lists_all_problems_sorted_by_line_number(clip_root, tmp_pa
 
 
 def test_long_error_report_is_truncated():
-    text = '\n'.join(f'unknown_{index}: 1' for index in range(100))
+    text = '\n'.join(f'datasets_{index}: 1' for index in range(100))
     with pytest.raises(OptionsError) as caught:
         check_options(read_text(text, 'x.yml'), is_train=True)
     shown = str(caught.value).split('\n')

@@ -104,7 +104,7 @@ def options(clip_root, kind, changes):
         (SPACE, {'train.discriminative_opt.edge_frames': True}, ['edge_frames', 'recurrent']),
         # Optimizers, and inconsistent settings that the trial step cannot detect.
         (SPACE, {'train.optim_g.differentiable': True}, ['train.optim_g', 'differentiable']),
-        (SPACE, {'train.init_t_iters': 4}, ['train.init_t_iters', 'total_iter', '3']),
+        (SPACE, {'train.init_t_iters': 4000, 'train.total_iter': 3000}, ['train.init_t_iters', 'total_iter', '3000']),
         (SPACE, {'train.scheduler.milestones': [9, 5]}, ['train.scheduler.milestones', '[9, 5]']),
         (SPACE, {'train.scheduler': {**COSINE, 'restart_weights': [1]}}, ['restart_weights', 'periods']),
         (SPACE, {'datasets.train.persistent_workers': True}, ['persistent_workers', 'num_worker']),
