@@ -1,5 +1,6 @@
 """A certain mistake in the options stops both entry points before a folder is archived, and a valid file runs."""
 
+import errno
 import logging
 import os
 import shutil
@@ -338,3 +339,18 @@ def test_disk_that_fills_gives_no_traceback(entry_point, opt, tmp_path, monkeypa
     assert entry_point(opt) == 1
     assert all(part in host_log[-1] for part in ('tb_logger', 'No space left', '--auto_resume'))
     assert not tracebacks
+
+
+@pytest.mark.posix('/dev/full')
+def test_resuming_on_a_full_disk_gives_one_message(entry_point, opt, tmp_path, monkeypatch, host_log):
+    def fail(path, content):
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), str(path))
+
+    if not os.path.exists('/dev/full'):
+        pytest.skip('requires Linux')
+    assert entry_point(opt) == 0
+    monkeypatch.setattr('dlvr_plugin.runs.training.resume.write_atomic', fail)
+    monkeypatch.setattr(logging.FileHandler, '_open', lambda self: open('/dev/full', 'w'))  # noqa: SIM115
+    monkeypatch.setattr(logging.Handler, 'handleError', lambda *call: host_log.append('No space left'))
+    assert entry_point(opt, '--auto_resume', '--force_yml', 'train:total_iter=2') == 1
+    assert sum('No space left' in line for line in host_log) == 1

@@ -166,15 +166,15 @@ def train(opt: dict[str, Any], opt_file: str, given: GivenOptions) -> None:
             if uses_tb and (opt['logger'].get('wandb') or {}).get('project'):
                 init_wandb_logger(opt)  # must precede the TensorBoard writer, which wandb syncs from
             folder.take(resumes=training.is_resumed)
+            if opt['rank'] == 0:  # before the log, so that a full disk causes only one message
+                keep_option_file(option_file, folder.path / Path(opt_file).name, done)
             set_up_log(Path(opt['path']['log']) / f'train_{opt["name"]}_{get_time_str()}.log')
             tb_logger = None
-            if opt['rank'] == 0:
-                keep_option_file(option_file, folder.path / Path(opt_file).name, done)
-                if tb_folder is not None:
-                    # Purge events that a killed run logged after its last checkpoint, since those iterations repeat.
-                    from torch.utils.tensorboard import SummaryWriter  # a dry run works without it
+            if opt['rank'] == 0 and tb_folder is not None:
+                # Purge events that a killed run logged after its last checkpoint, since those iterations repeat.
+                from torch.utils.tensorboard import SummaryWriter  # a dry run works without it
 
-                    tb_logger = SummaryWriter(str(tb_folder), purge_step=done + 1 if folder.goes_on else None)
+                tb_logger = SummaryWriter(str(tb_folder), purge_step=done + 1 if folder.goes_on else None)
             get_root_logger().info(describe_devices(opt, opt['train'].get('accum_iter') or 1))
             try:
                 while state := TrainingLoop(training, tb_logger, stop_request).run():
