@@ -367,7 +367,9 @@ def force(document: Document, entries: list[str]) -> None:
         key = split_key(path, document.value)
         if not equals or not all(key):
             raise OptionsError(f'{name}: expected SECTION:KEY=VALUE, such as train:total_iter=1000.')
-        document.set(key, read_text(text, name, with_lines=False).value, name)
+        document.set(key, value := read_text(text, name, with_lines=False).value, name)
+        if value is None and key[:-1] == ('datasets',):  # every entry of that section must be a dataset
+            del document.value['datasets'][key[-1]]
 
 
 def _shorten(value: Any) -> str:

@@ -8,7 +8,7 @@ import os
 import re
 import sys
 import traceback
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import Any
@@ -18,9 +18,9 @@ import yaml
 from dlvr_plugin.basicsr_integration.scripts.plugin_options import uses_plugin
 from dlvr_plugin.core.filesystem.regular_files import read_regular
 from dlvr_plugin.core.system import gpus_of_run
+from dlvr_plugin.core.wrappers import wrap
 from dlvr_plugin.options.yaml_reader import (
     MOST_BYTES,
-    Document,
     KeyPath,
     OptionsError,
     check_limits,
@@ -77,6 +77,36 @@ class CommandLine:
 
 
 @contextmanager
+def parsing_sections(given: CommandLine) -> Iterator[None]:
+    """Temporarily make BasicSR's parser read ``KEY={...}`` as a section, which it would take for a string.
+
+    The parser writes into every dataset, so one that is set to ``~`` is empty until ``drop_empty_datasets`` runs.
+    """
+    names, keys = vars(sys.modules['basicsr.utils.options']), (each.partition('=')[0] for each in given.forced)
+
+    def convert(original: Callable[..., Any], text: Any, /, *args: Any, **kwargs: Any) -> Any:
+        key = split_key(next(keys, ''), given.values)  # the parser converts each value once, in order
+        if re.fullmatch(r"""\{\s*(\w+:\s|["']\w+["']:).*\}""", str(text), re.DOTALL):  # not a template such as {}x4
+            return read_text(text, f'--force_yml {":".join(key)}', with_lines=False).value
+        value = original(text, *args, **kwargs)
+        return {} if value is None and key[:-1] == ('datasets',) else value
+
+    stock = {name: names[name] for name in names.keys() & {'_postprocess_yml_value'}}  # a fork may lack it
+    names.update({name: wrap(each, convert) for name, each in stock.items()})
+    try:
+        yield
+    finally:
+        names.update(stock)
+
+
+def drop_empty_datasets(opt: Mapping[str, Any]) -> None:
+    """Remove the datasets that have only the keys that BasicSR's parser adds."""
+    for name, dataset in list((opt.get('datasets') or {}).items()):
+        if isinstance(dataset, dict) and dataset.keys() <= {'phase', 'scale'}:
+            del opt['datasets'][name]
+
+
+@contextmanager
 def reading_utf8() -> Iterator[None]:
     """Temporarily shadow ``open`` in BasicSR's option parser, which would read a file in the locale's encoding."""
     names = vars(sys.modules['basicsr.utils.options'])
@@ -107,8 +137,9 @@ def adapt_argument(word: str) -> str:
     """Return a command-line argument in the spelling that BasicSR's parser understands."""
     if word.startswith('--local-rank'):  # passed by launchers since PyTorch 2.0
         return word.replace('-rank', '_rank', 1)
-    if re.fullmatch(r'[\w:]+(?<!name)(?<!suffix)=null', word):  # BasicSR knows only ~, which shells expand
-        return word.removesuffix('null') + '~'
+    # BasicSR knows only ~, which shells expand, and None, which is text in YAML.
+    if re.fullmatch(r'[\w:]+(?<!name)(?<!suffix)=null|datasets:\w+=[Nn]one', word):
+        return word.partition('=')[0] + '=~'
     if match := re.fullmatch(r'(\w[\w:]*=)(\[.*\])', word):
         return match[1] + _as_python_list(match[2])
     # --force_yml reads 1e-4 and -1 as strings. Outside of the train section, they may be names or paths.
@@ -126,15 +157,6 @@ def _as_python_list(text: str) -> str:
             return text
     quoted = re.sub(r'(?<=[\[, ])(0\d+)(?=[\], ])', r"'\1'", text)  # clip names such as 011 are not octal numbers
     return repr(read_text(quoted, f'--force_yml {text}', with_lines=False).value)
-
-
-def read_forced_sections(opt: dict[str, Any], forced: Sequence[str]) -> None:
-    """Parse overrides such as ``train:pixel_opt={type: L1Loss}``, which BasicSR stores as strings."""
-    for key, _, text in (word.partition('=') for word in forced):
-        *path, name = key.strip().split(':')
-        if re.fullmatch(r'\{\s*\w+: .*\}', text) and value_at(opt, (*path, name)) == text:
-            force(parsed := Document('', {}), [f'section={text}'])
-            value_at(opt, tuple(path))[name] = parsed.value['section']
 
 
 def _read_arguments(argv: Sequence[str]) -> argparse.Namespace:

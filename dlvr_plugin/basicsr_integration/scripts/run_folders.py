@@ -1,9 +1,10 @@
 """Input and output path handling for runs started with BasicSR's ``train.py`` or ``test.py``."""
 
 import os
+import re
 import sys
 from collections import OrderedDict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from types import SimpleNamespace
@@ -11,8 +12,12 @@ from typing import Any
 
 import torch.distributed as dist
 
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.filesystem.archived_inputs import find_inputs, reject_inputs
+from dlvr_plugin.core.filesystem.removal import foreign_files, remove_own
+from dlvr_plugin.core.log import close_run_log
+from dlvr_plugin.core.platforms import rename
 from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.options.yaml_reader import force, read_file
 
@@ -91,10 +96,9 @@ def following_inputs(opt: dict[str, Any], args: Any) -> Iterator[None]:
     if not inputs or (opt['dist'] and not capabilities_of(opt).has_safeguards):
         yield
         return
-    before = set(Path(folder).parent.glob('*_archived_*'))
+    before = _archives_of(Path(folder))
     yield
-    new = set(Path(folder).parent.glob('*_archived_*')) - before
-    archives = [next((each for each in new if each.name.startswith(f'{Path(folder).name}_archived_')), None)]
+    archives = [max(_archives_of(Path(folder)) - before, default=None)]
     if opt['dist']:
         dist.broadcast_object_list(archives)
     for each in inputs:
@@ -102,6 +106,32 @@ def following_inputs(opt: dict[str, Any], args: Any) -> Iterator[None]:
             archives[0] is not None and (moved := archives[0].absolute() / each.inside).is_file()
         ):  # a folder may be an output
             each.section[each.name] = str(moved)
+
+
+def plan_restoring(opt: dict[str, Any], option_file: str) -> Callable[[], None]:
+    """Return a function that gives an earlier run its folders back, which BasicSR renames before it builds anything."""
+    folders = [Path(opt['path']['experiments_root' if opt['is_train'] else 'results_root'])]
+    folders += [Path(opt['root_path'], 'tb_logger', opt['name'])] if opt['is_train'] else []
+    before = {each: _archives_of(each) for each in folders}
+
+    def is_of_start(file: Path) -> bool:
+        return file.name == option_file or bool(re.fullmatch(r'(train|test)_.+\.log|events\.out\..+', file.name))
+
+    def restore() -> None:
+        moved = {each: max(new) for each in folders if (new := _archives_of(each) - before[each])}
+        if moved and not any(any(foreign_files(each, is_of_start)) for each in folders):
+            close_run_log()
+            for folder, archive in moved.items():
+                with suppress(OSError):  # the archive is intact, and the run's own error must stay visible
+                    remove_own(folder, is_of_start)
+                    rename(archive, folder)
+                    get_logger().info(f'The run has not started, so {archive.name} is {folder} again.')
+
+    return restore
+
+
+def _archives_of(folder: Path) -> set[Path]:
+    return {each for each in folder.parent.glob('*_archived_*') if each.name.startswith(f'{folder.name}_archived_')}
 
 
 def lock_run_folder(opt: dict[str, Any], resources: ExitStack) -> list[str]:

@@ -14,6 +14,7 @@ of the calling function with BasicSR's. One edited statement in a fork's loop sw
 import re
 import sys
 from collections.abc import Callable, Sequence
+from contextlib import ExitStack
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -28,7 +29,8 @@ from dlvr_plugin.basicsr_integration.patches import loss_states, speedups, unuse
 from dlvr_plugin.basicsr_integration.scripts.command_line import (
     CommandLine,
     adapt_argument,
-    read_forced_sections,
+    drop_empty_datasets,
+    parsing_sections,
     reading_utf8,
 )
 from dlvr_plugin.basicsr_integration.scripts.guarded_training import GuardedTraining
@@ -46,6 +48,7 @@ from dlvr_plugin.basicsr_integration.scripts.run_folders import (
     choose_root,
     following_inputs,
     lock_run_folder,
+    plan_restoring,
 )
 from dlvr_plugin.basicsr_integration.scripts.script_errors import shorten_user_errors
 from dlvr_plugin.core.basicsr_api import get_logger, hash_source, source_of
@@ -114,7 +117,7 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
     RUN_RESOURCES.callback(restore_functions, script)
     _patch_basicsr(script)
     root = choose_root(script_root)
-    with accepting_lists_of_roots(), reading_utf8(), requesting_gpus(given.num_gpu):
+    with accepting_lists_of_roots(), reading_utf8(), parsing_sections(given), requesting_gpus(given.num_gpu):
         parsed = parse(str(root))
     opt, *rest = parsed if isinstance(parsed, tuple) else (parsed,)
     check_launcher(is_distributed=opt['dist'])
@@ -123,8 +126,8 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
     if root != Path(script_root):
         opt = PinnedOptions({**opt, 'root_path': str(root)})
     if rest:
-        read_forced_sections(opt, forced := getattr(rest[0], 'force_yml', None) or [])
-        apply_given_root(opt, getattr(rest[0], 'opt', ''), forced)
+        drop_empty_datasets(opt)
+        apply_given_root(opt, getattr(rest[0], 'opt', ''), getattr(rest[0], 'force_yml', None) or [])
     warnings = resolve_devices(opt, given.num_gpu, checks=False)
     RUN_RESOURCES.enter_context(requesting_gpus(opt.get('num_gpu')))
     load_user_classes(opt.get('imports') or ())
@@ -137,24 +140,24 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
         checked, doubts = check_script_options(opt, rest[0], root, script.get(pipeline.f_code.co_name))
         warnings += doubts
     reject_ignored_options(opt, capabilities)
-    _adapt(
-        script,
-        {
-            'get_root_logger': partial(open_script_log, hides_listings=checked is not None),
-            'make_exp_dirs': partial(_make_folders, rest[0] if rest else None),
-            'build_dataset': partial(build_explained_dataset, run_options=opt),
-        },
-    )
     _choose_default_weights(opt)
+    run = _PlainRun(opt, capabilities, warnings=warnings)
     if capabilities.uses_plugin:
         notes = resolve_output_paths(opt, root) + find_existing_lmdbs(opt)
         disable_clip_caches(opt)
         run = _ScriptRun(opt, capabilities, notes=notes, warnings=warnings)
         if checked is not None:
             run.guard(checked)
+    _adapt(
+        script,
+        {
+            'get_root_logger': partial(open_script_log, hides_listings=checked is not None),
+            'make_exp_dirs': partial(_make_folders, rest[0] if rest else None, run.undo),
+            'build_dataset': partial(build_explained_dataset, run_options=opt),
+        },
+    )
+    if capabilities.uses_plugin or 'build_model' in script:
         run.adapt(script)
-    elif 'build_model' in script:
-        _PlainRun(opt, capabilities, warnings=warnings).adapt(script)
     return (opt, *rest) if isinstance(parsed, tuple) else opt
 
 
@@ -202,8 +205,10 @@ def _choose_default_weights(opt: dict[str, Any]) -> None:
         opt['prefer_ema'] = False
 
 
-def _make_folders(parsed: Any, make: Callable[..., Any], opt: dict[str, Any], /, *args: Any, **kwargs: Any) -> Any:
+def _make_folders(parsed: Any, undo: ExitStack, make: Function, opt: Any, /, *args: Any, **kwargs: Any) -> Any:
     check_devices(opt)  # before an earlier run of this name is archived
+    if capabilities_of(opt).has_safeguards and not opt['rank']:  # a modified script may start its run in any way
+        RUN_RESOURCES.enter_context(undo).callback(plan_restoring(opt, Path(parsed.opt).name))
     with following_inputs(opt, parsed):
         return make(opt, *args, **kwargs)
 
@@ -233,7 +238,8 @@ def _build_plain_model(build: Callable[..., Any], opt: dict[str, Any]) -> Any:
 class _PlainRun:
     """Wraps the functions that a BasicSR script calls to build its data loaders and model, to add the start check.
 
-    ``notes`` and ``warnings`` are lines for the log, which does not exist yet.
+    ``notes`` and ``warnings`` are lines for the log, which does not exist yet. The attribute ``undo`` restores the
+    folders of an earlier run, and is emptied once this run has started.
     """
 
     def __init__(
@@ -248,6 +254,7 @@ class _PlainRun:
         self._val_loaders: dict[str, Any] = {}
         self._warnings = list(warnings)
         self._train_set: Any = None
+        self.undo = ExitStack()
 
     def adapt(self, script: dict[str, Any]) -> None:
         """Wrap the functions that the BasicSR script has."""
@@ -274,7 +281,17 @@ class _PlainRun:
         return loader
 
     def _call_build_model(self, build: Function, opt: dict[str, Any], /, *args: Any, **kwargs: Any) -> Any:
-        return self.build_model(lambda given: build(given, *args, **kwargs), opt)
+        model = self.build_model(lambda given: build(given, *args, **kwargs), opt)
+        if opt['is_train'] and self._capabilities.has_safeguards:
+            model.optimize_parameters = wrap(model.optimize_parameters, self._step)
+        else:
+            self.undo.pop_all()
+        return model
+
+    def _step(self, step: Function, /, *args: Any, **kwargs: Any) -> Any:
+        result = step(*args, **kwargs)
+        self.undo.pop_all()
+        return result
 
     def build_model(self, build: Callable[..., Any], opt: dict[str, Any]) -> Any:
         """Build and check the model. A modified script may use it in any way, so its data is not sampled."""
