@@ -53,7 +53,9 @@ def opt(tmp_path, monkeypatch):
 
 
 def changed_by(entry_point, opt, *flags):
-    torch.save({'params': (start := build_network(opt['network_g']).state_dict())}, 'start.pth')
+    start = build_network(opt['network_g']).state_dict()
+    start.update({name: each + 0.1 for name, each in start.items() if name.endswith('running_mean')})  # as if trained
+    torch.save({'params': start}, 'start.pth')
     opt['path']['pretrain_network_g'] = 'start.pth'
     assert entry_point(opt, *flags) == 0
     return {name for name, value in weights_in(Path())[0]['params'].items() if not value.equal(start[name])}
