@@ -148,3 +148,11 @@ def test_override_removes_a_dataset(entry_point, opt, host_log, loss, overrides)
     opt['train']['pixel_opt'], opt['datasets']['val']['dataroot_gt'] = {'type': loss}, 'missing'
     assert entry_point(opt, '--force_yml', *overrides) == 0
     assert not any(line.startswith(('Validation', 'Continuing', 'The options are not')) for line in host_log)
+
+
+def test_override_inside_an_empty_section_names_that_section(entry_point, opt, capsys, host_log):
+    opt['train']['perceptual_opt'] = None
+    assert entry_point(opt, '--force_yml', 'train:perceptual_opt:train_t=true') == 1
+    message = '\n'.join([capsys.readouterr().err, *host_log])
+    assert 'perceptual_opt' in message
+    assert 'TypeError' not in message

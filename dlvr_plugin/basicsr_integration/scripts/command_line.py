@@ -86,6 +86,10 @@ def parsing_sections(given: CommandLine) -> Iterator[None]:
 
     def convert(original: Callable[..., Any], text: Any, /, *args: Any, **kwargs: Any) -> Any:
         key = split_key(next(keys, ''), given.values)  # the parser converts each value once, in order
+        is_replaced = any(each.startswith(f'{":".join(key[:n])}=') for each in given.forced for n in range(len(key)))
+        if isinstance(value_at(given.values, key[:-1]), str) and not is_replaced:
+            section = ':'.join(key[:-1])
+            raise OptionsError(f'--force_yml: {section} is not a section. Replace all of it with {section}={{...}}.')
         if re.fullmatch(r"""\{\s*(\w+:\s|["']\w+["']:).*\}""", str(text), re.DOTALL):  # not a template such as {}x4
             return read_text(text, f'--force_yml {":".join(key)}', with_lines=False).value
         value = original(text, *args, **kwargs)
