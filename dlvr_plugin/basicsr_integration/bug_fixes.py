@@ -48,7 +48,14 @@ def install_data_patches() -> None:
 
 def fix_bugs() -> list['Patch']:
     """Like ``apply_patches``, but leave the log message to the caller."""
-    from dlvr_plugin.basicsr_integration.patches import flow_warp, frozen_layers, loss_states, torch_load, unicode_paths
+    from dlvr_plugin.basicsr_integration.patches import (
+        data_errors,
+        flow_warp,
+        frozen_layers,
+        loss_states,
+        torch_load,
+        unicode_paths,
+    )
 
     if not patches_by_default():  # otherwise, the registration has installed these
         loss_states.install()
@@ -56,6 +63,7 @@ def fix_bugs() -> list['Patch']:
         install_data_patches()
     applied = [patch for patch in bug_fixes() if patch.apply()]
     os.environ[_PATCHED] = '1'
+    data_errors.install()
     frozen_layers.install()
     torch_load.install()
     warnings.filterwarnings('ignore', 'torch.meshgrid: in an upcoming release')  # from BasicSR's flow_warp

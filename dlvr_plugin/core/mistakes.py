@@ -18,6 +18,7 @@ Check = Literal[
     'non_finite_weights',
     'other_basicsr',
     'outweighed_loss',
+    'oversized_ground_truth',
     'partial_weights',
     'random_weights',
     'test_clips_in_training',

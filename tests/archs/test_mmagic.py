@@ -123,7 +123,7 @@ def test_impossible_conversion_is_explained(kind, network, message, host_log):
 @pytest.mark.parametrize('method', ['learned-loss', 'paper'])
 @pytest.mark.parametrize('name', REFERENCE)
 def test_checkpoint_alone_is_enough_to_fine_tune_and_restore(name, method, pipeline, monkeypatch):
-    monkeypatch.setattr('dlvr_plugin.runs.checks.pairs._NUM_PAIRS', 1)
+    monkeypatch.setattr('dlvr_plugin.runs.checks.start_crops._NUM_PAIRS', 1)
     start = load_generator(save_mmagic('mm.pth', name))
     make_clip(Path('gt/a'), 7, [256 if 'PlusPlus' in name else 144] * 2)
     degradation = 'BI' if start.spec.scale == 4 else 'motion_blur'

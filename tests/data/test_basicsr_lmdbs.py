@@ -11,7 +11,7 @@ from dlvr_plugin.cli.data.datasets_of_files import read_datasets
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data.clips.clip_store import read_meta_info
 from dlvr_plugin.options.locations import find_existing_lmdbs
-from dlvr_plugin.runs.checks.dataset_layout import build_checked_dataset
+from dlvr_plugin.runs.checks.dataset_building import build_checked_dataset
 from tests.conftest import make_clip
 from tests.helpers import REPOSITORY
 

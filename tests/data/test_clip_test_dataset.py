@@ -13,7 +13,7 @@ from basicsr.data import build_dataset
 from dlvr_plugin.core.errors import DataError, InvalidTypeError, InvalidValueError
 from dlvr_plugin.data import ClipTestDataset, Degradation, clip_test_dataset
 from dlvr_plugin.data.degradations import degrade_images
-from dlvr_plugin.runs.evaluation.validation_frames import list_frames
+from dlvr_plugin.data.samples import list_frames
 from tests.conftest import make_clip
 from tests.data.conftest import assert_same, read
 from tests.helpers import make_lmdb, make_lq, video_test_set, write_video

@@ -1,5 +1,7 @@
 """Patches that make BasicSR's datasets fail with an error that names the offending file or LMDB key."""
 
+import functools
+import sys
 from pathlib import Path
 from typing import Any
 
@@ -10,14 +12,17 @@ import torch
 
 from dlvr_plugin.basicsr_integration.patch import patches, replace_everywhere
 from dlvr_plugin.basicsr_integration.patches.unicode_paths import UnicodeOpenCV
-from dlvr_plugin.core.basicsr_api import from_basicsr
+from dlvr_plugin.core.basicsr_api import from_basicsr, is_missing
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import check_regular
-from dlvr_plugin.core.wrappers import Function
+from dlvr_plugin.core.known_code import is_known_code
+from dlvr_plugin.core.wrappers import Function, wrap
 from dlvr_plugin.data.clips.images import decode_image
 from dlvr_plugin.data.clips.lmdb_records import find_cut
+from dlvr_plugin.data.samples import crop_border
 
-data_util, reds_dataset = from_basicsr('data.data_util'), from_basicsr('data.reds_dataset')
+data_util = from_basicsr('data.data_util')
+_CROPPING = [from_basicsr(f'data.{name}_dataset') for name in ('reds', 'vimeo90k', 'paired_image', 'realesrgan_paired')]
 PrefetchGenerator = from_basicsr('data.prefetch_dataloader', 'PrefetchGenerator')
 FileClient, LmdbBackend = (from_basicsr('utils.file_client', name) for name in ('FileClient', 'LmdbBackend'))
 img_util = from_basicsr('utils.img_util')
@@ -128,8 +133,8 @@ def _name_odd_frame(original: Function, path: Any, *args: Any, **kwargs: Any) ->
 
 
 @patches(
-    'the REDS datasets check only the size of the first frame',
-    (reds_dataset, 'paired_random_crop'),
+    'the training datasets check only the size of the first frame, and do not name a pair with the wrong scale',
+    *((module, 'paired_random_crop') for module in _CROPPING),
 )
 def _check_all_sizes(
     original: Function, img_gts: Any, img_lqs: Any, gt_patch_size: int, scale: int, gt_path: Any = None
@@ -141,10 +146,10 @@ def _check_all_sizes(
     try:
         return original(img_gts, img_lqs, gt_patch_size, scale, gt_path)
     except ValueError as error:
-        # All clips of a dataset usually have one size, so BasicSR's advice to remove this one would not help.
+        # All clips of a dataset usually have one size, so BasicSR's advice to remove this one may not help.
         problem, is_small, _ = ' '.join(map(str, error.args)).partition('Please remove')
-        fix = f'Lower datasets.train.gt_size, which is {gt_patch_size}.' if is_small else ''
-        raise DataError(f'{gt_path}: {problem}{fix}') from error
+        fix = f'Lower datasets.train.gt_size, which is {gt_patch_size}' if is_small else f'Check scale ({scale})'
+        raise DataError(f'{gt_path}: {" ".join(problem.split())} {fix}, or remove this sample.') from error
 
 
 @patches(
@@ -171,6 +176,24 @@ def _raise_error(original: Function, self: Any) -> Any:
         if self.error is not None:
             raise self.error from None
         raise
+
+
+def _read_uncropped(original: Function, self: Any, index: int, /) -> Any:
+    if not vars(self).get('crops_only_borders'):
+        return original(self, index)
+    opt, self.opt = self.opt, {**self.opt, 'scale': sys.maxsize}  # the scale only determines the crop
+    try:
+        return crop_border(original(self, index), opt['scale'])
+    finally:
+        self.opt = opt
+
+
+@functools.cache
+def install() -> None:
+    """Let a run keep ``PairedImageDataset`` from cropping most of a ground truth. Many forks have their own version."""
+    paired = from_basicsr('data.paired_image_dataset', 'PairedImageDataset')
+    if not is_missing(paired) and is_known_code(paired):
+        paired.__getitem__ = wrap(paired.__getitem__, _read_uncropped)
 
 
 PATCHES = (

@@ -25,8 +25,8 @@ from dlvr_plugin.data.preparation.integrity import (
     check_store,
     check_training_frames,
 )
-from dlvr_plugin.runs.checks.dataset_layout import BUILD_ERRORS, build_checked_dataset
-from dlvr_plugin.runs.checks.sample_errors import name_sample, read_sample
+from dlvr_plugin.data.samples import name_sample, read_sample
+from dlvr_plugin.runs.checks.dataset_building import BUILD_ERRORS, build_checked_dataset
 
 IMAGE_DATASETS = ('PairedImageDataset', 'RealESRGANPairedDataset', 'SingleImageDataset')
 _VIDEO_DATASETS = ('REDS', 'Vimeo90K', 'VideoTest', 'VideoRecurrentTest')  # the starts of BasicSR's class names

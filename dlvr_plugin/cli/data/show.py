@@ -105,11 +105,12 @@ def _build_from_file(path: Path, imports: Sequence[str]) -> Any:
 
     from dlvr_plugin.basicsr_integration import apply_patches
     from dlvr_plugin.cli.data.datasets_of_files import read_datasets
+    from dlvr_plugin.data.stock_listing import build_listed
 
     apply_patches()
     for phase, scale, dataset in read_datasets(path, imports):
         if phase == 'train':
-            return build_dataset({**dataset, 'phase': phase, 'scale': scale})
+            return build_listed(build_dataset, {**dataset, 'phase': phase, 'scale': scale})
     raise DataError(f'{path} has no training set: datasets.train is missing.')
 
 

@@ -1,17 +1,22 @@
 """Finds test and validation clips that are also training clips, of this run or of its starting weights."""
 
+import os
 import re
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from basicsr.data import build_dataset
+
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.log import muted
 from dlvr_plugin.data.clips.clip_folders import list_some
 from dlvr_plugin.data.clips.clip_store import read_meta_info
 from dlvr_plugin.data.clips.provenance import PIXELS, read_description
+from dlvr_plugin.data.samples import REDS_DATASETS, list_clips, reds_lengths
+from dlvr_plugin.data.stock_listing import build_listed, find_known_class
 from dlvr_plugin.options.rejection import reject
-from dlvr_plugin.runs.checks.computed_names import REDS_DATASETS
 from dlvr_plugin.weights.model_zoo import FINETUNED_MODELS, NAMED_MODELS
 
 _REDS4 = {'000', '011', '015', '020'}
@@ -35,7 +40,7 @@ def _reds_weights(opt: Mapping[str, Any]) -> str | None:
 def check_partition(opt: Mapping[str, Any], options: Mapping[str, Any], dataset: Any, *, is_known: bool) -> None:
     """Reject a REDS training set that has parts of its test clips, or whose partition is not that of the weights."""
     partition, is_certain = options['val_partition'], is_known and not is_resumed(opt)
-    clips = dict.fromkeys(key.rpartition('/')[0] for key in dataset.keys)
+    clips = reds_lengths(dataset)
     held_out = _PARTITIONS[partition]
     if parts := [clip for clip in clips if clip not in held_out and re.split(r'\D', clip)[0] in held_out]:
         message = (
@@ -58,15 +63,16 @@ def _is_reds(options: Mapping[str, Any]) -> bool:
 
 
 def check_test_clips(opt: Mapping[str, Any], options: Mapping[str, Any], dataset: Any) -> None:
-    """Report the clips of a test or validation set that the starting weights or the training set contain."""
-    clips = dict.fromkeys((getattr(dataset, 'data_info', None) or {}).get('folder', ()))
-    if clips and options.get('dataroot_gt'):
+    """Report the clips or images of a test or validation set that the starting weights or the training set contain."""
+    train = opt['datasets'].get('train', {}) if opt.get('is_train') else {}
+    if not options.get('dataroot_gt'):
+        return
+    if clips := dict.fromkeys((getattr(dataset, 'data_info', None) or {}).get('folder', ())):
         _check_weights(opt, options, clips)
-        train = opt['datasets'].get('train', {}) if opt.get('is_train') else {}
-        if train.get('type') == 'ClipDataset':
-            _check_clip_dataset(opt, options, clips, train)
-        elif train.get('type') in REDS_DATASETS and _is_reds(train) and _is_reds(options):
+        if train.get('type') in REDS_DATASETS and _is_reds(train) and _is_reds(options):
             _check_reds_dataset(opt, options, clips, train)
+    if train.get('dataroot_gt') and find_known_class(train):
+        _check_shared(opt, options, dataset, train)
 
 
 def _check_weights(opt: Mapping[str, Any], options: Mapping[str, Any], clips: Collection[str]) -> None:
@@ -110,24 +116,42 @@ def _check_reds_dataset(
         reject(opt, 'test_clips_in_training', message, is_certain=not is_resumed(opt), error=DataError)
 
 
-def _check_clip_dataset(
-    opt: Mapping[str, Any], options: Mapping[str, Any], clips: Collection[str], train: Mapping[str, Any]
-) -> None:
+def _list_truths(options: Mapping[str, Any], dataset: Any) -> list[str]:
+    """Return the names of a dataset's clips, or else the paths of its images below ``dataroot_gt``."""
+    top, clips = os.path.join(options['dataroot_gt'], ''), list(list_clips(dataset))
+    images = [path.removeprefix(top) for clip in clips if not clip.name for path in clip.files.get('gt', ())]
+    return images or [clip.name for clip in clips if clip.name]
+
+
+def _check_shared(opt: Mapping[str, Any], options: Mapping[str, Any], dataset: Any, train: Mapping[str, Any]) -> None:
     """Warn about shared clips. Equal names mean nothing, so compare the folders, or the digests of prepared clips."""
-    root, train_root = Path(options['dataroot_gt']), Path(train['dataroot_gt'])
+    root, train_root = Path(options['dataroot_gt']), Path(train['dataroot_gt']).resolve()
     digests = read_description(root).get(PIXELS, {})
     by_digest = {digest: name for name, digest in read_description(train_root).get(PIXELS, {}).items() if digest}
-    excluded = {*map(str, train.get('exclude_clips') or ())}
-    listed = read_meta_info(train['meta_info_file']) if train.get('meta_info_file') else None
     shared = []
-    for clip in clips:
-        is_same = root.resolve() == train_root.resolve() or (root / clip).resolve() == (train_root / clip).resolve()
-        name = clip if is_same else by_digest.get(digests.get(clip))
-        if name is not None and name not in excluded and (listed is None or name in listed):
+    for name in _list_truths(options, dataset):
+        if (path := (root / name).resolve()) == (train_root / name).resolve():
             shared.append(name)
+        elif path.is_relative_to(train_root) and path.exists():
+            shared.append(path.relative_to(train_root).as_posix())
+        elif digests.get(name) in by_digest:
+            shared.append(by_digest[digests[name]])
+    if not shared:
+        return
+    if train['type'] == 'ClipDataset':  # building it again would take long
+        listed = read_meta_info(file) if (file := train.get('meta_info_file')) else None
+        excluded = {*map(str, train.get('exclude_clips') or ())}
+        shared = [name for name in shared if (listed is None or name in listed) and name not in excluded]
+        fix = 'add them to datasets.train.exclude_clips'
+    else:
+        with muted():
+            trained = set(_list_truths(train, build_listed(build_dataset, train)))
+        shared = [name for name in shared if name in trained or os.path.dirname(name) in trained]
+        fix = 'remove them from the folder or the meta info file of datasets.train'
     if shared:
+        kind = 'clips' if hasattr(dataset, 'data_info') else 'images'
         message = (
-            f'{options.get("name")} validates on clips that are also in the training set: {list_some(shared)}. To '
-            'measure how the model does on other clips, add them to datasets.train.exclude_clips.'
+            f'{options.get("name")} validates on {kind} that are also in the training set: {list_some(shared)}. To '
+            f'measure how the model does on other {kind}, {fix}.'
         )
         reject(opt, 'test_clips_in_training', message, is_certain=False)

@@ -4,8 +4,8 @@
    (``option_values``, ``loss_options``). BasicSR's training script calls ``check_training_file`` (``script_checks``).
    If a file uses the plugin, BasicSR's unmodified scripts also stop at the errors of ``option_values``, unless custom
    code reads the option (``basicsr_integration.scripts.option_check``).
-2. Data, when a dataset is built. The ``dlvr`` commands call ``build_checked_dataset`` (``dataset_layout``,
-   ``sample_errors``), and BasicSR's scripts call ``build_explained_dataset`` (``script_datasets``).
+2. Data, when a dataset is built. The ``dlvr`` commands call ``build_checked_dataset``, and BasicSR's scripts call
+   ``build_explained_dataset`` (``dataset_building``). Both check the list from ``data.samples`` (``sample_files``).
 3. Weights, when the model has been built. ``check_start`` reports a checkpoint that fits only in part
    (``loaded_tensors``). Just before that, BasicSR's scripts report options without effect (``script_checks``,
    ``loss_options``).
@@ -33,19 +33,18 @@ from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.wrappers import wrap
 from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.runs.checks.batch_fit import trusted_spec
-from dlvr_plugin.runs.checks.dataset_layout import build_checked_dataset
+from dlvr_plugin.runs.checks.dataset_building import build_checked_dataset, build_explained_dataset
 from dlvr_plugin.runs.checks.loaded_tensors import describe_partial_loads, find_wrong_test_weights, partial_loads
 from dlvr_plugin.runs.checks.loss_inputs import report_broadcasts
 from dlvr_plugin.runs.checks.loss_options import check_conflicts
 from dlvr_plugin.runs.checks.loss_use import LossUse
 from dlvr_plugin.runs.checks.option_values import check_options, find_warnings
-from dlvr_plugin.runs.checks.pairs import training_pairs, validation_pairs
 from dlvr_plugin.runs.checks.script_checks import (
     check_training_file,
     reject_misplaced_losses,
     warn_of_wrong_arguments,
 )
-from dlvr_plugin.runs.checks.script_datasets import build_explained_dataset
+from dlvr_plugin.runs.checks.start_crops import training_pairs, validation_pairs
 from dlvr_plugin.runs.checks.starting_point import compare_pairs
 from dlvr_plugin.runs.checks.step_errors import (
     explaining_validation,

@@ -19,8 +19,8 @@ from torch import Tensor, nn
 from dlvr_plugin.archs import spec_of
 from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.runs.checks.batch_fit import evaluating
-from dlvr_plugin.runs.checks.pairs import NUM_FRAMES, Pair, to_gray_levels, training_pairs
 from dlvr_plugin.runs.checks.shifts import Shift, find_shifts
+from dlvr_plugin.runs.checks.start_crops import NUM_FRAMES, Pair, to_gray_levels, training_pairs
 
 _BORDER = 4  # pixels that the PSNR skips
 _LEAST_CORRELATION = 0.5

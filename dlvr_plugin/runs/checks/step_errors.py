@@ -26,16 +26,16 @@ import numpy as np
 import torch
 from torch import nn
 
-from dlvr_plugin.core.basicsr_api import from_basicsr
+from dlvr_plugin.core.basicsr_api import from_basicsr, get_logger
 from dlvr_plugin.core.errors import DataError, FailedStepError, InvalidValueError, UserError, with_causes
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.random_state import random_states_kept
 from dlvr_plugin.core.registries import LOSS_REGISTRY, METRIC_REGISTRY
 from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.core.wrappers import Function, wrap
+from dlvr_plugin.data.samples import flatten_strings, has_whole_clips, isolated
 from dlvr_plugin.losses.targets import are_frames
 from dlvr_plugin.models.host_contract import advise_on_type, describe_wrong_output
-from dlvr_plugin.options.locations import repeats_earlier_set
 from dlvr_plugin.options.yaml_reader import dotted, value_at
 from dlvr_plugin.runs.checks.batch_fit import (
     advise_on_network,
@@ -47,10 +47,15 @@ from dlvr_plugin.runs.checks.batch_fit import (
     trusted_spec,
 )
 from dlvr_plugin.runs.checks.option_values import check_types
-from dlvr_plugin.runs.checks.pairs import NUM_FRAMES, isolated, read_short_sample
+from dlvr_plugin.runs.checks.start_crops import NUM_FRAMES, read_short_sample
+from dlvr_plugin.runs.evaluation.measuring import OTHER_SHAPES
 from dlvr_plugin.runs.evaluation.own_loops import has_stock_loop
-from dlvr_plugin.runs.evaluation.validation import repeat_start_warning
-from dlvr_plugin.runs.evaluation.validation_frames import has_whole_clips
+from dlvr_plugin.runs.evaluation.validation import (
+    needs_own_folder,
+    outgrows_stock_loop,
+    repeat_start_warning,
+    validate_in_place_of,
+)
 from dlvr_plugin.weights.held_losses import learned_losses_of
 
 _LOOPS = {'clips': 'VideoRecurrentModel', 'windows': 'VideoBaseModel', 'images': 'SRModel'}
@@ -192,6 +197,7 @@ def explaining_failure(
             # BasicSR's loops fail with any kind of exception on a sample of another kind.
             if dataset is not None and (is_suspect or not is_padded):
                 problem = find_misfit(model, section, dataset, is_padded=is_padded)
+                problem = problem or _explain_later_pair(model.opt, section, error)
             if not problem and is_suspect and are_frames(vars(model).get('lq')):
                 output, spec = vars(model).get('output'), trusted_spec(model.opt)
                 if id(output) == earlier or (dataset is not None and spec and spec.padded(1) > 1):
@@ -200,6 +206,16 @@ def explaining_failure(
         if problem:
             raise FailedStepError(problem) from error
         raise
+
+
+def _explain_later_pair(opt: Mapping[str, Any], section: str, error: Exception) -> str | None:
+    """Name the pair whose sizes a metric has rejected in one of BasicSR's loops, or in a fork's copy of it."""
+    for frame, _ in traceback.walk_tb(error.__traceback__) if OTHER_SHAPES in str(error) else ():
+        if (batch := frame.f_locals.get('val_data')) and (visuals := frame.f_locals.get('visuals')):
+            files = flatten_strings([batch.get('lq_path'), batch.get('gt_path')]) or [f'Clip {batch["folder"]}']
+            problem = describe_output(opt, section, *(visuals[key].shape for key in ('lq', 'result', 'gt')))
+            return problem and f'{" with ".join(files)}: {problem}'
+    return None
 
 
 def _failed_part(model: Any, error: BaseException) -> str:
@@ -318,10 +334,10 @@ def explaining_validation(
 
 
 @contextmanager
-def _saving_apart(opt: Mapping[str, Any], dataset: Any) -> Iterator[None]:
+def _saving_apart(model: Any, dataset: Any) -> Iterator[None]:
     """Give a set its own folder if it would replace another's images, because SRModel omits its name in training."""
-    name, paths = str(getattr(dataset, 'opt', {}).get('name')), opt['path']
-    if not (opt['is_train'] and repeats_earlier_set(opt['datasets'], name) and (root := paths.get('visualization'))):
+    name, paths = str(getattr(dataset, 'opt', {}).get('name')), model.opt['path']
+    if not (model.opt['is_train'] and needs_own_folder(model, dataset) and (root := paths.get('visualization'))):
         yield
         return
     paths['visualization'] = os.path.join(root, name)
@@ -335,7 +351,10 @@ def validate_and_explain(model: Any, loaders: Mapping[str, Any], run: Function, 
     """Run a model's own ``validation`` method, explain its errors, and repeat the warnings of the start check."""
     loader = args[0] if args else kwargs.get('dataloader')
     dataset = getattr(loader, 'dataset', None)
-    with explaining_validation(model, loaders, loader, is_padded=False), _saving_apart(model.opt, dataset):
+    if outgrows_stock_loop(model, dataset):
+        get_logger().info("The plugin's loop validates this set, to undo mean and std and to give each image a name.")
+        return validate_in_place_of(model, run, *args, **kwargs)
+    with explaining_validation(model, loaders, loader, is_padded=False), _saving_apart(model, dataset):
         result = run(*args, **kwargs)
     repeat_start_warning(model)
     return result

@@ -37,6 +37,7 @@ from dlvr_plugin.runs.evaluation.protocol import Protocol, format_protocol
 
 Named = Callable[[str], str]  # maps a metric name to a description of the value for error messages
 Scores = dict[str, dict[str, float]]  # the values of one frame, by method and metric
+OTHER_SHAPES = 'Image shapes are differ'  # how BasicSR's metrics reject a result and a ground truth of different sizes
 _MOST_PENDING = 8  # frames that wait for a thread, which limits memory use
 _LEAVE_OUT = 'To exclude such frames from the mean, pass --nan leave-out, or set nan: leave-out in an option file.'
 
@@ -264,6 +265,10 @@ def _computing(
         raise
     except ValueError as error:
         raise DataError(f'{label}: {error}') from error
+    except AssertionError as error:
+        if OTHER_SHAPES not in str(error):
+            raise
+        raise DataError(f'{label}: {error} Check that the sizes of this pair fit the scale.') from error
 
 
 def _apply_nan_policy(value: float, nan: NanPolicy, label: str) -> float:

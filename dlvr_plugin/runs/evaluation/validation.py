@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, nullcontext
 from dataclasses import dataclass, replace
-from functools import partial
-from itertools import groupby, islice, tee
+from functools import cached_property, partial
+from itertools import groupby, islice, takewhile, tee
 from pathlib import Path
 from typing import Any
 
@@ -23,7 +23,7 @@ from torch import nn
 from torch.utils.data import DataLoader
 
 from dlvr_plugin.archs import spec_of
-from dlvr_plugin.core.basicsr_api import get_logger
+from dlvr_plugin.core.basicsr_api import from_basicsr, get_logger
 from dlvr_plugin.core.errors import DataError, StopRequested
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.known_code import is_known_code
@@ -33,6 +33,16 @@ from dlvr_plugin.core.workers import StopRequest, gather
 from dlvr_plugin.core.wrappers import Function
 from dlvr_plugin.data.clips.images import write_image
 from dlvr_plugin.data.clips.store_writer import stamp_files
+from dlvr_plugin.data.samples import (
+    flatten_strings,
+    has_independent_frames,
+    is_normalized,
+    list_clips,
+    list_frames,
+    list_inputs,
+    name_outputs,
+    name_sample,
+)
 from dlvr_plugin.options.locations import repeats_earlier_set
 from dlvr_plugin.options.run_options import ValidationOptions
 from dlvr_plugin.runs.evaluation.measuring import (
@@ -48,9 +58,6 @@ from dlvr_plugin.runs.evaluation.own_loops import ValidationCall, has_stock_loop
 from dlvr_plugin.runs.evaluation.validation_frames import (
     RestoredFrame,
     ShortClips,
-    flatten_strings,
-    has_independent_frames,
-    list_frames,
     restore_frames,
     share_samples,
 )
@@ -58,7 +65,7 @@ from dlvr_plugin.runs.evaluation.validation_results import ClipPictures, Values,
 
 SavedFrames = dict[tuple[str, str], Path]
 """The files that this process has written, by clip and frame name."""
-_RECORDS = 'dlvr_last_validations'  # the attribute of the model
+_RECORDS, _IMAGE_NAMES = 'dlvr_last_validations', 'dlvr_image_names'  # attributes of the model
 _NUM_THREADS = min(4, os.cpu_count() or 1)
 _LABEL = 'val.metrics.{metric}, {place}'
 _FEW_FRAMES = 2  # frames needed to check a whole-clip model: one evaluated frame and its predecessor
@@ -139,8 +146,7 @@ def _stamp_dataset(dataset: Any) -> object:
     if not is_known_code(dataset):
         return object()
     info: Mapping[str, Any] = getattr(dataset, 'data_info', None) or {}
-    pairs = [[*each.values()] if isinstance(each, dict) else each for each in getattr(dataset, 'paths', ())]
-    listed = flatten_strings([info.get('lq_path'), info.get('gt_path'), pairs])
+    listed = [path for clip in list_clips(dataset) for paths in clip.files.values() for path in paths]
     # The frames of an LMDB or a video are not files.
     return _stamp(listed if listed and all(map(os.path.exists, listed)) else _files_in_roots(dataset, info))
 
@@ -219,6 +225,27 @@ def _validate(
                 images.log(tb_logger, current_iter)
     repeat_start_warning(model)
     return None
+
+
+def outgrows_stock_loop(model: BaseModel, dataset: Any) -> bool:
+    """Return True if BasicSR's own loop would score normalized images, or save several images under one name."""
+    if not (has_stock_loop(type(model)) and is_known_code(model) and (paths := list_inputs(dataset))):
+        return False
+    has_folders = isinstance(model, from_basicsr('models.video_base_model', 'VideoBaseModel'))
+    is_recurrent = isinstance(model, from_basicsr('models.video_recurrent_model', 'VideoRecurrentModel'))
+    if is_recurrent or (has_folders and 'vimeo' in dataset.opt['name'].lower()):  # these names include the folders
+        return False
+    clips = (clip if has_folders else '' for clip, _, _ in list_frames(dataset))
+    names = {(clip, Path(path).stem.lower()) for clip, path in zip(clips, paths, strict=True)}
+    return is_normalized(dataset) or bool(model.opt['val'].get('save_img') and len(names) < len(paths))
+
+
+def needs_own_folder(model: BaseModel, dataset: Any) -> bool:
+    """Return True if the images of a validation set would replace those of a set that was validated before it."""
+    name, sets = str(getattr(dataset, 'opt', {}).get('name')), vars(model).setdefault(_IMAGE_NAMES, {})
+    sets[name] = {each.lower() for (clip, _), each in name_outputs(dataset).items() if not clip}
+    is_shared = any(sets[name] & sets[other] for other in takewhile(name.__ne__, sets))
+    return is_shared or repeats_earlier_set(model.opt.get('datasets') or {}, name)
 
 
 def repeat_start_warning(model: BaseModel) -> None:
@@ -304,12 +331,18 @@ class _Run:
         self.measurements = load_metrics(self.opt['val'])
         self.omitted = self._omit_temporal_options() if is_independent else []
         self._saved: SavedFrames = {}
+        self._is_apart, self._is_independent = needs_own_folder(model, dataset), is_independent
         for name, each in self.measurements.items():
             if each.spec.looks_at != 'frame' and not self.samples[0][0]:
                 raise DataError(f'val.metrics.{name} requires video clips, but {self.set_name} contains single images.')
         if self.options.steady and not self.samples[0][0]:
             raise DataError(f'val.steady requires video clips, but {self.set_name} contains single images.')
         self._is_temporal = any(each.spec.looks_at == 'previous' for each in self.measurements.values())
+
+    @cached_property
+    def _names(self) -> dict[tuple[str, int], str]:
+        """The output names. BasicSR's recurrent model sets ``center_frame_only`` when it restores its first sample."""
+        return name_outputs(self.dataset, is_center_only=getattr(self.model, 'center_frame_only', False))
 
     def _omit_temporal_options(self) -> list[str]:
         """Remove the options that relate a frame to its neighbors in the dataset, and return their keys."""
@@ -389,11 +422,14 @@ class _Run:
 
     def path_of(self, clip: str, name: str) -> Path:
         """Return the file for a restored frame."""
-        return _image_path(self.opt, self.set_name, clip, name, self.current_iter)
+        return _image_path(self.opt, self.set_name, clip, name, self.current_iter, is_apart=self._is_apart)
 
     def _save(self, frame: RestoredFrame) -> None:
         if self.save_img:
-            path = self._saved[frame.clip, frame.name] = self.path_of(frame.clip, frame.name)
+            name = self._names.get((frame.clip, frame.index), frame.name)
+            while (frame.clip, name) in self._saved:  # the names of a custom dataset are not known in advance
+                name = f'{name}_{frame.index}'
+            path = self._saved[frame.clip, name] = self.path_of(frame.clip, name)
             path.parent.mkdir(parents=True, exist_ok=True)
             write_image(path, frame.result)
 
@@ -425,7 +461,8 @@ class _Run:
 
     def _to_score(self, frame: RestoredFrame) -> ClipFrame:
         place = f'clip {frame.clip}, frame {frame.index}' if frame.clip else f'image {frame.name}'
-        place = f'{self.set_name}, {place}'
+        has_own_files = self._names and (self._is_independent or not frame.clip)
+        place = f'{self.set_name}, {place}' + (f' ({name_sample(self.dataset, frame.index)})' if has_own_files else '')
         return ClipFrame(frame.index, place, {'': frame.result}, frame.truth, is_scored=frame.is_needed)
 
 
@@ -439,7 +476,9 @@ def _gather(values: Values, images: ClipPictures) -> tuple[Values, ClipPictures]
     return merged, images
 
 
-def _image_path(opt: dict[str, Any], set_name: str, clip: str, name: str, current_iter: int | str) -> Path:
+def _image_path(
+    opt: dict[str, Any], set_name: str, clip: str, name: str, current_iter: int | str, *, is_apart: bool
+) -> Path:
     """Return the path for saving a restored frame, following BasicSR's naming scheme.
 
     During training, video clips are saved in a separate folder for each iteration. Single images get a folder for
@@ -455,7 +494,7 @@ def _image_path(opt: dict[str, Any], set_name: str, clip: str, name: str, curren
     root, suffix = Path(opt['path']['visualization']), opt['val'].get('suffix') or opt['name']
     if opt['is_train']:
         if not clip:
-            root /= set_name * repeats_earlier_set(opt.get('datasets') or {}, set_name)
+            root /= set_name * is_apart
             return root / name / f'{name}_{current_iter}.png'
         return root / str(current_iter) / set_name / clip / f'{name}_{opt["name"]}_{current_iter}.png'
     return root / set_name / clip / f'{name}_{suffix}.png'

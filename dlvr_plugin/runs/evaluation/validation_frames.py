@@ -1,9 +1,9 @@
 """Inference on validation and test datasets of any type, optionally split across processes."""
 
-import re
-from collections import Counter, deque
+from collections import deque
 from collections.abc import Callable, Generator, Iterator
 from dataclasses import dataclass
+from functools import partial
 from itertools import groupby
 from pathlib import Path
 from typing import Any
@@ -17,8 +17,16 @@ from torch.utils.data import Dataset, default_collate
 
 from dlvr_plugin.archs import spec_of
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
-from dlvr_plugin.core.registries import is_of_plugin
+from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.data.clip_test_dataset import read_clip_frames
+from dlvr_plugin.data.samples import (
+    flatten_strings,
+    has_whole_clips,
+    is_normalized,
+    list_frames,
+    name_output,
+    undo_normalization,
+)
 from dlvr_plugin.ops.steady import FilterState, steady_step
 from dlvr_plugin.options.run_options import ValidationOptions
 from dlvr_plugin.runs.inference.strategies import OverlappingChunks, ScenePart, cached_windows, crop_result, fit_frames
@@ -40,37 +48,6 @@ class RestoredFrame:
     truth: np.ndarray | None  # None if the dataset has no ground truth
     lq: np.ndarray
     is_needed: bool = True  # False if the frame only provides context for the next frame's temporal metrics
-
-
-def list_frames(dataset: Dataset[Any]) -> list[tuple[str, int, int]]:
-    """Return the clip name, frame index (0 for a whole clip) and clip length of each sample in a dataset."""
-    info = getattr(dataset, 'data_info', None)
-    length = len(dataset)  # type: ignore[arg-type]
-    if not info:
-        return [('', index, length) for index in range(length)]
-    if length == len(info['idx']):
-        counts = [text.split('/') for text in info['idx']]
-        return [(clip, int(i), int(n)) for clip, (i, n) in zip(info['folder'], counts, strict=True)]
-    lengths = Counter(info['folder'])
-    return [(clip, 0, lengths[clip]) for clip in dataset.folders]  # type: ignore[attr-defined]
-
-
-def has_whole_clips(dataset: Any) -> bool:
-    """Return True if each sample of a dataset is a clip, and not a frame or its window."""
-    info = getattr(dataset, 'data_info', None)
-    return bool(info) and len(info['idx']) != len(dataset)  # type: ignore[index]
-
-
-def has_independent_frames(dataset: Any) -> bool:
-    """Return True if a dataset labels frames of different sequences as one clip, as BasicSR's Vimeo-90K set does."""
-    if any(each.__name__ == 'VideoTestVimeo90KDataset' for each in type(dataset).__mro__):
-        return True
-    info = getattr(dataset, 'data_info', None) or {}
-    files, clips = flatten_strings(info.get('gt_path')), info.get('folder', ())
-    # A folder per frame is not enough, because consecutive frames can also be stored in that way.
-    is_vimeo = 'vimeo' in f'{type(dataset).__name__} {set(clips)}'.lower()
-    is_vimeo = is_vimeo or all(re.fullmatch(r'im\d', Path(each).stem) for each in files)
-    return is_vimeo and len({*clips}) < len(clips) == len(files) == len({Path(each).parent for each in files})
 
 
 class ShortClips(Dataset[Any]):
@@ -194,21 +171,15 @@ def _restore_sample(model: BaseModel, dataset: Any, index: int, run: RunSample |
     paths = flatten_strings(batch.get('lq_path'))
     if len(results) == 1:  # a sliding-window model, or a recurrent model that returns only the center frame
         paths = paths[len(paths) // 2 :][:1]
+    # A custom model may have undone the normalization, which its ground truth would show.
+    if is_normalized(dataset) and (is_known_code(model) or (truths and torch.equal(truths[0].cpu(), batch['gt']))):
+        undo = partial(undo_normalization, dataset)
+        results, truths, inputs = [*map(undo, results)], truths and [*map(undo, truths)], [*map(undo, inputs)]
+    name_of = partial(name_output, dataset, is_center_only=getattr(model, 'center_frame_only', False))
     for offset, result in enumerate(results):
-        name = _name_frame(model, dataset, Path(paths[offset])) if len(paths) == len(results) else ''
+        name = name_of(Path(paths[offset])) if len(paths) == len(results) else ''
         lq = inputs[offset] if len(inputs) == len(results) else inputs[len(inputs) // 2]
         yield name, result, None if truths is None else truths[offset], lq
-
-
-def _name_frame(model: BaseModel, dataset: Any, path: Path) -> str:
-    """Return BasicSR's name for a frame. All Vimeo-90K sequences form one clip, and have the same file names."""
-    options = getattr(dataset, 'opt', {})
-    is_video = bool(getattr(dataset, 'data_info', None)) and not is_of_plugin(type(dataset))
-    if is_video and getattr(model, 'center_frame_only', False):
-        return '_'.join(path.parts[-3:-1]) or path.stem
-    if is_video and 'vimeo' in f'{options.get("name")} {type(dataset).__name__}'.lower():
-        return '_'.join((*path.parts[-3:-1], path.stem))
-    return path.stem
 
 
 def _uses_chunks(opt: dict[str, Any], dataset: Any) -> bool:
@@ -254,7 +225,7 @@ def _run_model(
     original = batch['lq'].shape[-2:]
     spec = spec_of(model.opt.get('network_g'))
     if spec is not None:
-        spec.check_frames(batch['lq'].shape)
+        spec.check_frames(batch['lq'].shape, 'num_frame' if spec.takes == 'window' else f'{where}: num_frame')
         batch = {**batch, 'lq': fit_frames(batch['lq'], spec, where=where)}
     padded = batch['lq'].shape[-2:]
     if run is None:
@@ -272,10 +243,3 @@ def _run_model(
 def _to_frames(visual: Tensor) -> list[Tensor]:
     """Split a tensor (1, C, h, w) or (1, T, C, h, w) into a list of frames (1, C, h, w)."""
     return [visual] if visual.dim() == 4 else list(visual.transpose(0, 1))
-
-
-def flatten_strings(value: Any) -> list[str]:
-    """Return a flat list of the strings in a collated value, which can be a string or nested lists of strings."""
-    if isinstance(value, (list, tuple)):
-        return [text for each in value for text in flatten_strings(each)]
-    return [value] if isinstance(value, str) else []

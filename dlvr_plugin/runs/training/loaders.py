@@ -26,9 +26,9 @@ from dlvr_plugin.core.random_state import cpu_states_kept, mix_seeds, seed_cpu, 
 from dlvr_plugin.core.system import explain_machine_error
 from dlvr_plugin.core.workers import STOP_SIGNALS, describe_dead_worker, ignore_stop_signals, protect_resource_tracker
 from dlvr_plugin.data.clip_test_dataset import disable_clip_caches
+from dlvr_plugin.data.samples import read_sample
 from dlvr_plugin.options.error_context import Refuses, naming_sections
 from dlvr_plugin.options.locations import name_apart
-from dlvr_plugin.runs.checks.sample_errors import read_sample
 from dlvr_plugin.runs.checks.stages import build_checked_dataset
 
 Place = tuple[int, int]  # epoch, index in the enlarged dataset

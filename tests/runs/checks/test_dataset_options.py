@@ -4,7 +4,7 @@ import pytest
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.data.realistic import RealisticDegradation
-from dlvr_plugin.runs.checks.dataset_layout import build_checked_dataset
+from dlvr_plugin.runs.checks.dataset_building import build_checked_dataset
 from dlvr_plugin.runs.checks.dataset_options import LIST_OPTIONS
 from tests.conftest import make_clip
 from tests.helpers import REPOSITORY, read_options
@@ -77,7 +77,7 @@ def test_crop_movement_requires_a_probability_and_a_whole_input_pixel(clips, pro
 
 @pytest.mark.parametrize(('kind', 'key'), LIST_OPTIONS.items())
 def test_shorter_list_of_images_is_rejected_with_an_lmdb(tmp_path, problems, monkeypatch, kind, key):
-    monkeypatch.setattr('dlvr_plugin.runs.checks.computed_names.check_files', lambda *args: None)
+    monkeypatch.setattr('dlvr_plugin.runs.checks.sample_files.check_files', lambda *args: None)
     (root := tmp_path / 'a.lmdb').mkdir()
     (root / 'meta_info.txt').write_text('a.png (8,8,3) 1\nb.png (8,8,3) 1\n')
     (tmp_path / 'list.txt').write_text('a.png\n')

@@ -136,6 +136,6 @@ def test_training_set_is_compared_without_building_it_again(entry_point, real_da
         kept = ('name', 'dataroot_gt', 'dataroot_lq', 'io_backend', 'gt_size', 'batch_size_per_gpu')
         opt['datasets']['train'] = {key: opt['datasets']['train'][key] for key in kept} | dataset
         opt['datasets']['train']['num_worker_per_gpu'] = 0
-    monkeypatch.setattr('dlvr_plugin.runs.checks.pairs.build_dataset', None)
+    monkeypatch.setattr('dlvr_plugin.runs.checks.start_crops.build_dataset', None)
     assert entry_point(opt) == 0
     assert any('On datasets.train' in each and 'worse than bicubic' in each for each in problems)

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.runs.checks.dataset_layout import build_checked_dataset
+from dlvr_plugin.runs.checks.dataset_building import build_checked_dataset
 from tests.conftest import make_clip
 
 

@@ -7,7 +7,7 @@ import pytest
 from basicsr.data import build_dataset
 
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.runs.checks.dataset_layout import build_checked_dataset
+from dlvr_plugin.runs.checks.dataset_building import build_checked_dataset
 from tests.helpers import video_test_set
 from tests.options.checking import lines, refusal
 

@@ -11,7 +11,7 @@ import torch
 from basicsr.archs import build_network
 
 from dlvr_plugin.runs.checks.loss_options import find_doubtful_conflicts
-from dlvr_plugin.runs.checks.pairs import Pair
+from dlvr_plugin.runs.checks.start_crops import Pair
 from dlvr_plugin.runs.checks.starting_point import check_starting_point, compare_pairs
 from tests.command_line import dlvr
 from tests.helpers import read_options
@@ -143,7 +143,7 @@ def test_held_out_clip_has_detail_and_motion(host_log):
 
 
 def test_default_depth_of_basicvsr_is_kept(monkeypatch):
-    monkeypatch.setattr('dlvr_plugin.runs.checks.pairs._NUM_PAIRS', 1)
+    monkeypatch.setattr('dlvr_plugin.runs.checks.start_crops._NUM_PAIRS', 1)
     network = {'type': 'BasicVSR', 'num_feat': 4}
     torch.save({'params': build_network(network).state_dict(), 'description': {'network': network}}, 'net.pth')
     assert dlvr('options new o --gt gt --finetune net.pth --method paper --degradation BI') == 0

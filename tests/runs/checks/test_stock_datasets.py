@@ -11,16 +11,17 @@ import lmdb
 import numpy as np
 import pytest
 from basicsr.data import build_dataset
+from basicsr.data.paired_image_dataset import PairedImageDataset
 from basicsr.data.video_test_dataset import VideoTestDataset
+from basicsr.utils import FileClient
 from basicsr.utils.registry import DATASET_REGISTRY
 
 from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.core.errors import DataError, UserError
 from dlvr_plugin.data.clip_test_dataset import ClipTestDataset
+from dlvr_plugin.data.samples import list_clips, list_frames
 from dlvr_plugin.options.capabilities import decide_capabilities
-from dlvr_plugin.runs.checks.dataset_layout import build_checked_dataset
-from dlvr_plugin.runs.checks.script_datasets import build_explained_dataset
-from dlvr_plugin.runs.evaluation.validation_frames import list_frames
+from dlvr_plugin.runs.checks.dataset_building import build_checked_dataset, build_explained_dataset
 from tests.helpers import REPOSITORY, read_options, tiny_options, video_test_set
 
 LISTING = ('VideoTestDataset', 'VideoTestDUFDataset', 'VideoRecurrentTestDataset')
@@ -187,12 +188,143 @@ def test_renamed_clips_and_shifted_numbers_are_accepted(build, problems):
     assert ['by position' in line for line in problems] == [True]
 
 
-def test_file_that_is_not_a_frame_is_rejected(build):
+def stock_set(kind, is_lmdb=False):
+    """Write valid data for any stock dataset. The datasets that can list their folders get no meta info file."""
+    if kind not in (*LISTING, *IMAGES[:3]) or is_lmdb:
+        return computing_set(kind, is_lmdb)
     for root in ('lq', 'gt'):
-        write(root, ['a/0', 'a/1'])
-        Path(root, 'a/Thumbs.db').write_text('x')
-    with pytest.raises(DataError, match='Thumbs.db is not an image'):
-        build(options_of('VideoTestDataset'))
+        write(root, [f'{clip}/{index}' for clip in 'ab' for index in range(4)] if kind in LISTING else '0123')
+    return options_of(kind, cache_data='Recurrent' in kind)
+
+
+@pytest.mark.parametrize(('kind', 'is_lmdb'), [*COMPUTING, *((kind, False) for kind in LISTING)])
+def test_listed_files_are_those_that_a_dataset_reads(monkeypatch, kind, is_lmdb):
+    options, read = {**stock_set(kind, is_lmdb), 'mean': [0.0] * 3, 'std': [1.0] * 3}, set()
+    get, imread = FileClient.get, cv2.imread
+    monkeypatch.setattr(FileClient, 'get', lambda self, path, *key: read.add(str(path)) or get(self, path, *key))
+    monkeypatch.setattr(cv2, 'imread', lambda path: read.add(path) or imread(path))
+    dataset = build_checked_dataset(options, {'allow': ['missing_data']})
+    assert options['cache_data'] or not read
+    if kind == 'FFHQDataset':
+        del dataset.paths[4:]
+    for index in range(len(dataset)):
+        dataset[index]
+    assert {path for clip in list_clips(dataset) for paths in clip.files.values() for path in paths} == read
+
+
+@pytest.mark.parametrize('kind', [*LISTING, *REDS, *VIMEO, *IMAGES[:4]])
+def test_other_files_and_brackets_change_no_sample(build, problems, kind):
+    options = stock_set(kind)
+    clips = [clip.files for clip in list_clips(build_dataset(options))]
+    for side in ('lq', 'gt'):
+        for folder, _, _ in list(os.walk(side)):
+            for name in ('Thumbs.db', f'notes_{side}.txt', 'README'):
+                Path(folder, name).write_text('x')
+        options[f'dataroot_{side}'] = str(Path(side).rename(f'{side} [720p]'))
+    for before, after in zip(clips, list_clips(build(options)), strict=True):
+        for side, paths in before.items():
+            assert sorted(path.replace(' [720p]', '') for path in after.files[side]) == sorted(paths)
+    assert problems == []
+
+
+@pytest.mark.parametrize('kind', IMAGES[:3])
+def test_training_images_keep_the_order_of_basicsr(build, kind):
+    for root in ('lq', 'gt'):
+        write(root, map(str, range(12)))
+        cv2.imwrite(f'{root}/other.pgm', np.zeros((16, 16), np.uint8))
+    assert build(options_of(kind)).paths == build_dataset(options_of(kind)).paths
+
+
+def test_custom_dataset_lists_its_own_kind_of_files(build):
+    DATASET_REGISTRY.register(type('OwnPairs', (PairedImageDataset,), {}))
+    for root in ('lq', 'gt'):
+        write(root, 'a')
+        Path(root, 'b.npy').write_text('x')
+    assert (len(build(options_of('PairedImageDataset'))), len(build(options_of('OwnPairs')))) == (1, 2)
+
+
+@pytest.mark.parametrize(('kind', 'is_listed'), [(IMAGES[0], False), (IMAGES[0], True), (IMAGES[1], False)])
+def test_inputs_may_have_another_extension(build, kind, is_listed):
+    write('gt', 'abc')
+    write('lq', ['ax4', 'bx4', 'cx4'])
+    Path('lq/ax4.png').rename('lq/ax4.jpg')
+    Path('lq/bx4.png').rename('lq/bx4.PNG')
+    Path('meta.txt').write_text('a.png\nb.png\nc.png')
+    options = options_of(kind, phase='test', filename_tmpl='{}x4', meta_info_file='meta.txt' if is_listed else None)
+    assert [(levels(each['lq']), levels(each['gt'])) for each in build(options)] == [([i], [i]) for i in range(3)]
+    shutil.copy('lq/ax4.jpg', 'lq/ax4.bmp')
+    with pytest.raises(DataError, match='ax4'):
+        build(options)
+
+
+@pytest.mark.parametrize('kind', [*REDS, *VIMEO])
+def test_computed_names_report_another_extension(build, kind):
+    options = stock_set(kind)
+    for path in list(Path('lq').rglob('*.png')):
+        path.rename(path.with_suffix('.jpg'))
+    with pytest.raises(DataError, match='extension .png, got .jpg'):
+        build(options)
+
+
+@pytest.mark.parametrize('inputs', [['day/a', 'night/b'], ['a', 'b']])
+@pytest.mark.parametrize('prefix', ['', '../gt/', '{}/gt/'])
+def test_listed_inputs_are_found_with_or_without_subfolders(build, tmp_path, inputs, prefix):
+    write('gt', ['day/a', 'night/b'])
+    write('lq', inputs)
+    Path('meta.txt').write_text(''.join(f'{prefix.format(tmp_path)}{name}.png\n' for name in ('day/a', 'night/b')))
+    options = options_of('PairedImageDataset', meta_info_file='meta.txt')
+    if prefix and '/' in inputs[0]:  # such a subfolder would lead to the ground truth itself
+        with pytest.raises(DataError, match='lq lacks the files a.png'):
+            build(options)
+    else:
+        assert [pair['lq_path'] for pair in build(options).paths] == [f'lq/{name}.png' for name in inputs]
+
+
+@pytest.mark.parametrize('kind', LISTING)
+def test_clip_shorter_than_its_padding_is_read_or_named(build, kind):
+    for root in ('lq', 'gt'):
+        write(root, [*(f'a/{index}' for index in range(7)), 'brief/0'])
+    dataset = build(options := options_of(kind, num_frame=5, cache_data=True))
+    assert dataset.data_info['border'] == [1, 1, 0, 0, 0, 1, 1, 1]
+    assert levels(dataset[len(dataset) - 1]['lq']) == [7] * (1 if 'Recurrent' in kind else 5)
+    if 'Recurrent' not in kind:
+        with PLAIN.in_effect(), pytest.raises(UserError, match='clip brief has only 1'):
+            build({**options, 'padding': 'reflection'})
+
+
+def test_listed_clip_without_images_is_rejected(build):
+    options = stock_set('VideoTestDataset')
+    for path in list(Path().glob('*/b/*')):
+        path.unlink()
+    Path('meta.txt').write_text('a 4 (16,16,3)\nb 4 (16,16,3)')
+    with pytest.raises(DataError, match='Clip b has 0 frames'):
+        build({**options, 'meta_info_file': 'meta.txt'})
+
+
+@pytest.mark.parametrize('kind', [*REDS, *VIMEO[:2], *IMAGES[:2]])
+def test_training_pair_of_another_scale_is_named(kind):
+    dataset = build_checked_dataset({**stock_set(kind), 'scale': 2})
+    with pytest.raises(DataError, match=r'^gt/.*\.png: .*\(16, 16\).*scale \(2\)'):
+        dataset[0]
+
+
+@pytest.mark.parametrize('kind', [*REDS, *VIMEO[:2], *IMAGES[:2], 'RealESRGANDataset'])
+def test_validation_on_the_data_of_any_training_set_gets_a_warning(problems, kind):
+    train = stock_set(kind)
+    shutil.copytree('gt', 'copy')
+    val_kind = 'ClipTestDataset' if kind in REDS else VIMEO[2] if kind in VIMEO else IMAGES[0]
+    val = {**train, 'type': val_kind, 'phase': 'val', 'dataroot_lq': 'lq'}
+    for root in ('copy', 'gt'):
+        assert problems == []
+        build_checked_dataset({**val, 'dataroot_gt': root}, {'is_train': True, 'datasets': {'train': train}})
+    assert ['also in the training set' in line for line in problems] == [True]
+
+
+def test_held_out_reds_clips_in_the_training_folder_get_no_warning(problems):
+    train = computing_set('REDSDataset', clips=['000', '001'])
+    val = {'name': 'val', 'type': 'ClipTestDataset', 'phase': 'val', 'scale': 4, 'dataroot_gt': 'gt', 'clips': ['000']}
+    build_checked_dataset(val, {'is_train': True, 'datasets': {'train': train}})
+    assert problems == []
 
 
 @pytest.mark.parametrize(('kind', 'is_lmdb'), COMPUTING)

@@ -6,6 +6,7 @@ import pytest
 
 from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.user_modules import load_user_classes
+from dlvr_plugin.data import stock_listing
 from tests.own_classes import forgetting_classes
 from tests.runs.checks.workspace import NO_VAL, REMOVED, SCRATCH, included_file
 
@@ -95,7 +96,7 @@ def custom_classes(tmp_path):
         ('stock test', {'val.suffix': REMOVED}, 'val.suffix'),
         ('stock', {'val.save_img': True}, 'val.save_img must be false'),
         ('stock', {'datasets.train.num_frame': 4}, 'datasets.train.num_frame'),
-        ('stock', IMAGE_RUN | {'datasets.train.gt_size': 128}, 'Check datasets.train.gt_size'),
+        ('stock', IMAGE_RUN | {'datasets.train.gt_size': 128}, 'Lower datasets.train.gt_size'),
         ('stock', IMAGE_RUN | NO_VAL | {'scale': 2}, 'Check scale'),
     ],
     ids=lambda value: value if isinstance(value, str) else '',
@@ -152,9 +153,8 @@ def test_model_that_pads_its_input_gets_no_warning(pipeline, real_data, problems
 
 
 def test_image_sets_are_listed_once_and_saved_apart(pipeline, real_data, tmp_path, monkeypatch, host_log):
-    module, calls = sys.modules['basicsr.data.paired_image_dataset'], []
-    find_pairs = module.paired_paths_from_folder
-    monkeypatch.setattr(module, 'paired_paths_from_folder', lambda *args: calls.append(args) or find_pairs(*args))
+    find_pairs, calls = stock_listing._pair_folders, []
+    monkeypatch.setattr(stock_listing, '_pair_folders', lambda *args: calls.append(args) or find_pairs(*args))
     pipeline(included_file('stock', real_data, IMAGE_RUN | {'datasets.val_2': IMAGES, 'val.save_img': True}))
     assert (len(calls), len(list(tmp_path.glob('experiments/run/visualization/**/*.png')))) == (3, 14)
     assert not any('skips the comparison' in line for line in host_log)

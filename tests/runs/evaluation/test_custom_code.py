@@ -17,10 +17,10 @@ from torch.utils.tensorboard import SummaryWriter
 
 from dlvr_plugin.core.wrappers import wrap
 from dlvr_plugin.data.clips.store_writer import stamp_files
+from dlvr_plugin.data.samples import has_independent_frames
 from dlvr_plugin.options.capabilities import decide_capabilities
 from dlvr_plugin.runs.evaluation import validation
 from dlvr_plugin.runs.evaluation.validation import try_validation, validate, validate_in_place_of
-from dlvr_plugin.runs.evaluation.validation_frames import has_independent_frames
 from tests.basicsr_integration.stock_runs import image_options
 from tests.helpers import make_lmdb, make_test_set
 from tests.runs.evaluation.inputs import Images

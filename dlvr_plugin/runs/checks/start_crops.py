@@ -1,7 +1,7 @@
-"""Samples a few small, detailed pairs of input and ground truth from a training or test set."""
+"""Cuts the few small, detailed pairs of input and ground truth on which the start check tries the generator."""
 
 from collections.abc import Iterator, Mapping
-from copy import copy, deepcopy
+from copy import deepcopy
 from dataclasses import replace
 from itertools import islice, product
 from typing import Any, NamedTuple
@@ -12,12 +12,12 @@ from basicsr.data import build_dataset
 from torch import Tensor
 
 from dlvr_plugin.archs import NetworkSpec, spec_of
-from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.log import muted
 from dlvr_plugin.core.random_state import random_states_kept, seed_cpu
 from dlvr_plugin.data.clip_dataset import ClipDataset
 from dlvr_plugin.data.clip_test_dataset import read_clip_frames
-from dlvr_plugin.runs.evaluation.validation_frames import has_whole_clips, list_frames
+from dlvr_plugin.data.samples import has_whole_clips, isolated, list_frames
+from dlvr_plugin.data.stock_listing import build_listed
 
 NUM_FRAMES = 5
 _NUM_CANDIDATES, _NUM_PAIRS, _NUM_TEST_SAMPLES = 16, 5, 3
@@ -40,16 +40,6 @@ def to_gray_levels(frame: Tensor) -> np.ndarray:
     return frame.float().nan_to_num().clamp(0, 1).mean(0).mul(255).cpu().numpy()
 
 
-def isolated(dataset: Any) -> Any:
-    """Return a copy of a known dataset that can be read without changing the original, or else the dataset itself."""
-    if not is_known_code(dataset):  # only dry runs read it, and a copy could run its __del__
-        return dataset
-    copied = copy(dataset)
-    if hasattr(copied, 'io_backend_opt'):  # BasicSR's datasets remove its type when they open their files
-        copied.io_backend_opt = dict(copied.io_backend_opt)
-    return copied
-
-
 def training_pairs(opt: Mapping[str, Any], built: Any = None) -> list[Pair]:
     """Return samples from all parts of the training set, or none if it does not return pairs.
 
@@ -59,9 +49,8 @@ def training_pairs(opt: Mapping[str, Any], built: Any = None) -> list[Pair]:
     with muted(), random_states_kept():
         seed_cpu(0)
         if built is None:
-            built = build_dataset(
-                {**deepcopy(opt['datasets']['train']), 'scale': opt.get('scale', 1), 'phase': 'train'}
-            )
+            options = {**deepcopy(opt['datasets']['train']), 'scale': opt.get('scale', 1), 'phase': 'train'}
+            built = build_listed(build_dataset, options)
         dataset = _without_augmentation(isolated(built))
         for index in np.linspace(0, len(dataset) - 1, _NUM_CANDIDATES).astype(int).tolist():
             if (pair := _pair_in(dataset[index], length, is_centered=dataset is not built)) is None:
