@@ -180,8 +180,9 @@ def name_outputs(dataset: Any, *, is_center_only: bool = False) -> dict[tuple[st
 
 def is_normalized(dataset: Any) -> bool:
     """Return True if one of BasicSR's image datasets applies its options ``mean`` and ``std``."""
-    is_stock = type(dataset).__name__ in IMAGE_DATASETS and is_known_code(type(dataset))
-    return is_stock and all(getattr(dataset, key, None) is not None for key in ('mean', 'std'))
+    kind = type(dataset)
+    has_options = kind.__name__ in IMAGE_DATASETS and all(vars(dataset).get(key) is not None for key in ('mean', 'std'))
+    return has_options and is_known_code(kind)
 
 
 def undo_normalization(dataset: Any, frames: Tensor) -> Tensor:

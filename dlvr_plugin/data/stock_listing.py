@@ -9,7 +9,7 @@ import glob
 import logging
 import os
 import sys
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import cache
 from pathlib import Path
@@ -144,6 +144,8 @@ def _find_listed_inputs(dataset: Any) -> None:
         is_nested = below and not os.path.isabs(below) and '..' not in below and images_in(folder)
         wanted.append(os.path.join(folder, os.path.basename(pair['lq_path'])) if is_nested else pair['lq_path'])
     found = [path for folder in set(map(os.path.dirname, wanted)) for path in images_in(folder)]
+    uses = Counter(pair['lq_path'] for pair in dataset.paths)
     for pair, path in zip(dataset.paths, _with_found_extensions(wanted, found), strict=True):
-        if os.path.isfile(path) or not os.path.isfile(pair['lq_path']):
+        # The file that BasicSR expects takes precedence, unless several ground truths would share it.
+        if path != (own := pair['lq_path']) and (not os.path.isfile(own) or (uses[own] > 1 and os.path.isfile(path))):
             pair['lq_path'] = path

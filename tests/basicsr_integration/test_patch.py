@@ -30,7 +30,7 @@ def test_all_patches_apply_to_basicsr_1_4_2():
     assert done.returncode == 0, done.stderr
     made = done.stdout.split()
     assert made == [repair.place for repair in bug_fixes()]
-    assert len(made) == 38
+    assert len(made) == 41
     assert len({(repair.place, repair.defect) for repair in bug_fixes()}) == len(made)
 
 

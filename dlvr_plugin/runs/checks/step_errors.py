@@ -128,6 +128,8 @@ def _try(opt: Mapping[str, Any], key: tuple[str, ...], call: Callable[[], object
     """Return the option under ``key`` that makes a call fail, or else its error. Return None if it succeeds."""
     try:
         call()
+    except DataError as error:
+        return str(error)
     except (AssertionError, LookupError, NotImplementedError, TypeError, ValueError) as error:
         for each in check_types(deepcopy(dict(opt)), is_train=opt['is_train'])[1]:
             if each.key[: len(key)] == key and (each.key[-1] == 'type' or str(each.key[-1]) in repr(error)):

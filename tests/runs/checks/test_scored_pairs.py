@@ -158,3 +158,14 @@ def test_later_clip_is_scored_or_named(entry_point, opt, host_log, is_recurrent,
     code = entry_point({**opt, 'datasets': {'test': clips}, 'allow': ['random_weights']})
     assert code == (factor != 4)
     assert code == 0 or 'odd' in host_log[-1]
+
+
+@pytest.mark.parametrize('opt', ['calculate_psnr_fast'], indirect=True)
+def test_clip_that_is_too_short_for_the_network_is_named(entry_point, opt, host_log):
+    for name in (*(f'a/{index}' for index in range(5)), 'brief/0'):
+        write_pair(f'{name}.png', size=(144, 144))
+    network = {'type': 'IconVSR', 'num_feat': 64, 'num_block': 1, 'temporal_padding': 2}
+    opt.update(path={}, model_type='VideoRecurrentModel', network_g=network, allow=['random_weights'])
+    opt['datasets']['test'].update(name='Vid4', type='VideoRecurrentTestDataset', cache_data=True, num_frame=-1)
+    assert entry_point(opt) == 1
+    assert 'Clip brief' in host_log[-1]

@@ -280,6 +280,15 @@ def test_listed_inputs_are_found_with_or_without_subfolders(build, tmp_path, inp
         assert [pair['lq_path'] for pair in build(options).paths] == [f'lq/{name}.png' for name in inputs]
 
 
+@pytest.mark.parametrize(('listed', 'expected'), [(['day/a'], ['a']), (['day/a', 'night/a'], ['day/a', 'night/a'])])
+def test_input_without_a_subfolder_is_kept_unless_it_is_shared(build, listed, expected):
+    write('gt', listed)
+    write('lq', ['a', *listed])
+    Path('meta.txt').write_text(''.join(f'{name}.png\n' for name in listed))
+    dataset = build(options_of('PairedImageDataset', meta_info_file='meta.txt'))
+    assert [pair['lq_path'] for pair in dataset.paths] == [f'lq/{name}.png' for name in expected]
+
+
 @pytest.mark.parametrize('kind', LISTING)
 def test_clip_shorter_than_its_padding_is_read_or_named(build, kind):
     for root in ('lq', 'gt'):
