@@ -331,7 +331,7 @@ class _Run:
         self.measurements = load_metrics(self.opt['val'])
         self.omitted = self._omit_temporal_options() if is_independent else []
         self._saved: SavedFrames = {}
-        self._is_apart, self._is_independent = needs_own_folder(model, dataset), is_independent
+        self._is_apart, self._is_independent = save_img and needs_own_folder(model, dataset), is_independent
         for name, each in self.measurements.items():
             if each.spec.looks_at != 'frame' and not self.samples[0][0]:
                 raise DataError(f'val.metrics.{name} requires video clips, but {self.set_name} contains single images.')
