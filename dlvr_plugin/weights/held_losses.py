@@ -82,6 +82,11 @@ def loss_states_of(model: Any) -> dict[str, dict[str, Tensor]]:
     return {path: loss.state_dict() for path, loss in learned_losses_of(model).items()}
 
 
+def losses_of_rank(state: Path, rank: int) -> Path:
+    """Return the file beside a training state in which a process saves the loss networks that it trains alone."""
+    return state.with_suffix(f'.rank{rank}')
+
+
 def restore_losses(model: Any, states: Mapping[str, Any], *, skipped: Container[str] = ()) -> dict[str, Any]:
     """Load the ``losses`` entry of a training state. A loss may have moved, and a new loss keeps its new T.
 

@@ -11,6 +11,7 @@ from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.core.filesystem.removal import is_plain_file, remove_own
 from dlvr_plugin.weights.checkpoint import read_checkpoint, write_checkpoint
+from dlvr_plugin.weights.held_losses import losses_of_rank
 from dlvr_plugin.weights.model_zoo import is_model_name, resolve_weights
 
 
@@ -54,11 +55,6 @@ def add_validation(opt: dict[str, Any], model: Any, iteration: int) -> None:
     path = Path(opt['path']['training_states']) / f'{iteration}.state'
     found = {'best_metric_results': best_metrics_of(model), 'validated': iteration}
     write_checkpoint(path, {**read_checkpoint(path), **found})
-
-
-def losses_of_rank(state: Path, rank: int) -> Path:
-    """Return the file beside a training state in which a process saves the loss networks that it trains alone."""
-    return state.with_suffix(f'.rank{rank}')
 
 
 def _remove_files_of(state: Path, opt: dict[str, Any]) -> None:

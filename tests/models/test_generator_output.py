@@ -52,7 +52,7 @@ def test_restored_frames_are_selected_from_multiple_outputs(host_model, network_
 
 def test_pretraining_accepts_flattened_generator_output():
     models = [
-        build('VideoRecurrentModel', network_g=name, train={'init_t_iters': 2})
+        build('VideoRecurrentModel', network_g=name, train={'init_t_iters': 2, 'total_iter': 2})
         for name in ('FlatRecurrentNet', 'TinyRecurrentNet')
     ]
     torch.manual_seed(1)

@@ -21,12 +21,12 @@ from dlvr_plugin.weights.held_losses import (
     learned_losses_of,
     loss_settings_of,
     loss_states_of,
+    losses_of_rank,
     option_of,
     options_of,
     read_loss_settings,
     restore_losses,
 )
-from dlvr_plugin.weights.training_state import losses_of_rank
 
 _resuming: dict[int, list[Any]] = {}  # by the id of a model that is resuming: its saved losses and their settings
 
