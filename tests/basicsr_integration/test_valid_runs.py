@@ -124,6 +124,21 @@ def test_failed_run_that_has_its_own_output_keeps_its_folder(pipeline, opt, tmp_
     assert len([*tmp_path.glob('experiments/tiny_archived_*')]) == len([*tmp_path.glob('experiments/tiny/*.log')]) == 1
 
 
+def test_failed_start_keeps_the_log_of_another_job_of_its_name(pipeline, opt, tmp_path, monkeypatch):
+    def start_other_job_and_fail(model, current_iter):
+        folder.rename(folder.with_name('tiny_archived_1'))
+        folder.mkdir()
+        (folder / 'train_tiny_1.log').write_text('other')
+        raise InvalidValueError('stop')
+
+    folder = tmp_path / 'experiments/tiny'
+    monkeypatch.setattr(SRModel, 'optimize_parameters', start_other_job_and_fail)
+    opt['train'].update(total_iter=2, pixel_opt={'type': 'L1Loss'})
+    with pytest.raises(InvalidValueError, match='stop'):
+        pipeline(opt | {'val': None})
+    assert (folder / 'train_tiny_1.log').read_text() == 'other'
+
+
 def test_script_that_runs_as_main_restores_the_earlier_run(python, opt, tmp_path):
     (tmp_path / 'experiments/tiny/models').mkdir(parents=True)
     opt['path']['pretrain_network_g'] = 'missing.pth'

@@ -4,7 +4,7 @@ import os
 import re
 import sys
 from collections import OrderedDict
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from types import SimpleNamespace
@@ -108,18 +108,22 @@ def following_inputs(opt: dict[str, Any], args: Any) -> Iterator[None]:
             each.section[each.name] = str(moved)
 
 
-def plan_restoring(opt: dict[str, Any], option_file: str) -> Callable[[], None]:
-    """Return a function that gives an earlier run its folders back, which BasicSR renames before it builds anything."""
+@contextmanager
+def planning_undo(undo: ExitStack, opt: dict[str, Any], option_file: str) -> Iterator[None]:
+    """Make ``undo`` give an earlier run its folders back, which BasicSR starts to rename within this context."""
     folders = [Path(opt['path']['experiments_root' if opt['is_train'] else 'results_root'])]
     folders += [Path(opt['root_path'], 'tb_logger', opt['name'])] if opt['is_train'] else []
     before = {each: _archives_of(each) for each in folders}
+    yield
+    created = folders[0].stat()
 
     def is_of_start(file: Path) -> bool:
         return file.name == option_file or bool(re.fullmatch(r'(train|test)_.+\.log|events\.out\..+', file.name))
 
     def restore() -> None:
         moved = {each: max(new) for each in folders if (new := _archives_of(each) - before[each])}
-        if moved and not any(any(foreign_files(each, is_of_start)) for each in folders):
+        is_own = folders[0].exists() and os.path.samestat(created, folders[0].stat())  # or another job has archived it
+        if moved and is_own and not any(any(foreign_files(each, is_of_start)) for each in folders):
             close_run_log()
             for folder, archive in moved.items():
                 with suppress(OSError):  # the archive is intact, and the run's own error must stay visible
@@ -127,7 +131,7 @@ def plan_restoring(opt: dict[str, Any], option_file: str) -> Callable[[], None]:
                     rename(archive, folder)
                     get_logger().info(f'The run has not started, so {archive.name} is {folder} again.')
 
-    return restore
+    undo.callback(restore)
 
 
 def _archives_of(folder: Path) -> set[Path]:

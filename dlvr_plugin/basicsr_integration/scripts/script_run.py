@@ -14,7 +14,7 @@ of the calling function with BasicSR's. One edited statement in a fork's loop sw
 import re
 import sys
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, nullcontext
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -48,7 +48,7 @@ from dlvr_plugin.basicsr_integration.scripts.run_folders import (
     choose_root,
     following_inputs,
     lock_run_folder,
-    plan_restoring,
+    planning_undo,
 )
 from dlvr_plugin.basicsr_integration.scripts.script_errors import shorten_user_errors
 from dlvr_plugin.core.basicsr_api import get_logger, hash_source, source_of
@@ -207,9 +207,9 @@ def _choose_default_weights(opt: dict[str, Any]) -> None:
 
 def _make_folders(parsed: Any, undo: ExitStack, make: Function, opt: Any, /, *args: Any, **kwargs: Any) -> Any:
     check_devices(opt)  # before an earlier run of this name is archived
-    if capabilities_of(opt).has_safeguards and not opt['rank']:  # a modified script may start its run in any way
-        RUN_RESOURCES.enter_context(undo).callback(plan_restoring(opt, Path(parsed.opt).name))
-    with following_inputs(opt, parsed):
+    may_undo = capabilities_of(opt).has_safeguards and not opt['rank']  # a modified script may start in any way
+    plan = planning_undo(RUN_RESOURCES.enter_context(undo), opt, Path(parsed.opt).name) if may_undo else nullcontext()
+    with plan, following_inputs(opt, parsed):
         return make(opt, *args, **kwargs)
 
 

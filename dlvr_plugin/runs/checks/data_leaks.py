@@ -141,7 +141,8 @@ def _check_shared(opt: Mapping[str, Any], options: Mapping[str, Any], dataset: A
     if train['type'] == 'ClipDataset':  # building it again would take long
         listed = read_meta_info(file) if (file := train.get('meta_info_file')) else None
         excluded = {*map(str, train.get('exclude_clips') or ())}
-        shared = [name for name in shared if (listed is None or name in listed) and name not in excluded]
+        names = {name: {name, os.path.dirname(name)} for name in shared}  # an image may be the frame of a clip
+        shared = [key for key, each in names.items() if (listed is None or each & {*listed}) and not each & excluded]
         fix = 'add them to datasets.train.exclude_clips'
     else:
         with muted():

@@ -55,6 +55,7 @@ from dlvr_plugin.runs.evaluation.validation import (
     outgrows_stock_loop,
     repeat_start_warning,
     validate_in_place_of,
+    warn_of_own_loop,
 )
 from dlvr_plugin.weights.held_losses import learned_losses_of
 
@@ -355,7 +356,10 @@ def validate_and_explain(model: Any, loaders: Mapping[str, Any], run: Function, 
     dataset = getattr(loader, 'dataset', None)
     if outgrows_stock_loop(model, dataset):
         get_logger().info("The plugin's loop validates this set, to undo mean and std and to give each image a name.")
+        if not model.opt.get('rank'):  # BasicSR's loop would sample a seed for its data loader
+            torch.empty((), dtype=torch.int64).random_()
         return validate_in_place_of(model, run, *args, **kwargs)
+    warn_of_own_loop(model, dataset)
     with explaining_validation(model, loaders, loader, is_padded=False), _saving_apart(model, dataset):
         result = run(*args, **kwargs)
     repeat_start_warning(model)

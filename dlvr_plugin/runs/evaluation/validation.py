@@ -58,6 +58,7 @@ from dlvr_plugin.runs.evaluation.own_loops import ValidationCall, has_stock_loop
 from dlvr_plugin.runs.evaluation.validation_frames import (
     RestoredFrame,
     ShortClips,
+    has_stock_frames,
     restore_frames,
     share_samples,
 )
@@ -211,6 +212,7 @@ def _validate(
         current_iter = min(current_iter, last)  # BasicSR numbers the final validation past the last iteration
     if keeps_own_loop(model, dataloader.dataset):
         model.opt['val'].setdefault('suffix', None)  # optional in the plugin's files, but such loops index it
+        warn_of_own_loop(model, dataloader.dataset)
         return call.run(current_iter=current_iter)
     with _training_unchanged(model), getattr(model, 'explaining_validation', nullcontext)(dataloader):
         run = _Run(model, dataloader.dataset, current_iter, save_img, stop_request, call)
@@ -229,15 +231,32 @@ def _validate(
 
 def outgrows_stock_loop(model: BaseModel, dataset: Any) -> bool:
     """Return True if BasicSR's own loop would score normalized images, or save several images under one name."""
-    if not (has_stock_loop(type(model)) and is_known_code(model) and (paths := list_inputs(dataset))):
+    return has_stock_loop(type(model)) and has_stock_frames(model) and _needs_care(model, dataset)
+
+
+def warn_of_own_loop(model: BaseModel, dataset: Any) -> None:
+    """Warn once per set if custom code validates a set that BasicSR's loop would get wrong."""
+    warned = vars(model).setdefault('_dlvr_warned_sets', set())
+    if _needs_care(model, dataset) and (name := dataset.opt.get('name')) not in warned:
+        warned.add(name)
+        problem, fix = 'images with the same name', 'gives them different names, or they replace each other'
+        if is_normalized(dataset):
+            problem, fix = 'mean and std', 'undoes them before it scores and saves the images'
+        get_logger().warning(f'{name} has {problem}. Check that the validation of {type(model).__name__} {fix}.')
+
+
+def _needs_care(model: BaseModel, dataset: Any) -> bool:
+    if not (paths := list_inputs(dataset)):
         return False
     has_folders = isinstance(model, from_basicsr('models.video_base_model', 'VideoBaseModel'))
     is_recurrent = isinstance(model, from_basicsr('models.video_recurrent_model', 'VideoRecurrentModel'))
-    if is_recurrent or (has_folders and 'vimeo' in dataset.opt['name'].lower()):  # these names include the folders
+    if is_recurrent or (
+        has_folders and 'vimeo' in str(dataset.opt.get('name')).lower()
+    ):  # these names include the folders
         return False
     clips = (clip if has_folders else '' for clip, _, _ in list_frames(dataset))
     names = {(clip, Path(path).stem.lower()) for clip, path in zip(clips, paths, strict=True)}
-    return is_normalized(dataset) or bool(model.opt['val'].get('save_img') and len(names) < len(paths))
+    return is_normalized(dataset) or bool((model.opt.get('val') or {}).get('save_img') and len(names) < len(paths))
 
 
 def needs_own_folder(model: BaseModel, dataset: Any) -> bool:

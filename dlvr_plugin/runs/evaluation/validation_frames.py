@@ -172,7 +172,7 @@ def _restore_sample(model: BaseModel, dataset: Any, index: int, run: RunSample |
     if len(results) == 1:  # a sliding-window model, or a recurrent model that returns only the center frame
         paths = paths[len(paths) // 2 :][:1]
     # A custom model may have undone the normalization, which its ground truth would show.
-    if is_normalized(dataset) and (is_known_code(model) or (truths and torch.equal(truths[0].cpu(), batch['gt']))):
+    if is_normalized(dataset) and (has_stock_frames(model) or (truths and torch.equal(truths[0].cpu(), batch['gt']))):
         undo = partial(undo_normalization, dataset)
         results, truths, inputs = [*map(undo, results)], truths and [*map(undo, truths)], [*map(undo, inputs)]
     name_of = partial(name_output, dataset, is_center_only=getattr(model, 'center_frame_only', False))
@@ -180,6 +180,11 @@ def _restore_sample(model: BaseModel, dataset: Any, index: int, run: RunSample |
         name = name_of(Path(paths[offset])) if len(paths) == len(results) else ''
         lq = inputs[offset] if len(inputs) == len(results) else inputs[len(inputs) // 2]
         yield name, result, None if truths is None else truths[offset], lq
+
+
+def has_stock_frames(model: BaseModel) -> bool:
+    """Return True if known code passes a model's frames to its generator and back, so that their range is known."""
+    return all(is_known_code(getattr(type(model), name, None)) for name in ('feed_data', 'test', 'get_current_visuals'))
 
 
 def _uses_chunks(opt: dict[str, Any], dataset: Any) -> bool:

@@ -142,6 +142,17 @@ def test_normalization_of_a_custom_model_is_undone_once(entry_point, opt, undoes
     np.testing.assert_equal(saved(), {'0': result})
 
 
+@pytest.mark.parametrize('has_own_loop', [False, True])
+def test_custom_model_is_corrected_unless_it_has_its_own_loop(entry_point, opt, host_log, has_own_loop):
+    methods = {'nondist_validation': lambda *args, **kwargs: None} if has_own_loop else {}
+    MODEL_REGISTRY.register(type('OwnModel', (SRModel,), methods))
+    result, gt = write_pair('0.png')
+    opt['datasets']['test'].update(NORMALIZED)
+    assert entry_point({**opt, 'model_type': 'OwnModel'}) == 0
+    assert sum('own has mean and std' in line for line in host_log) == has_own_loop
+    assert has_own_loop or logged_psnr(host_log) == psnr(result, gt)
+
+
 @pytest.mark.parametrize('is_recurrent', [False, True])
 @pytest.mark.parametrize(('length', 'factor'), [(1, 4), (3, 2)])
 def test_later_clip_is_scored_or_named(entry_point, opt, host_log, is_recurrent, length, factor):

@@ -329,6 +329,15 @@ def test_validation_on_the_data_of_any_training_set_gets_a_warning(problems, kin
     assert ['also in the training set' in line for line in problems] == [True]
 
 
+@pytest.mark.parametrize('excluded', [[], ['001']])
+def test_frames_of_a_clip_are_a_leak_unless_the_clip_is_excluded(problems, excluded):
+    train = {**computing_set('REDSDataset', clips=['000', '001']), 'type': 'ClipDataset', 'exclude_clips': excluded}
+    val = {'name': 'val', 'type': 'PairedImageDataset', 'phase': 'val', 'scale': 4, 'io_backend': {'type': 'disk'}}
+    val |= {'dataroot_gt': 'gt/001', 'dataroot_lq': 'lq/001'}
+    build_checked_dataset(val, {'is_train': True, 'datasets': {'train': train}})
+    assert any('also in the training set' in line for line in problems) != bool(excluded)
+
+
 def test_held_out_reds_clips_in_the_training_folder_get_no_warning(problems):
     train = computing_set('REDSDataset', clips=['000', '001'])
     val = {'name': 'val', 'type': 'ClipTestDataset', 'phase': 'val', 'scale': 4, 'dataroot_gt': 'gt', 'clips': ['000']}
