@@ -19,7 +19,7 @@ import torch
 from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.basicsr_integration.patches import speedups
 from dlvr_plugin.core.program import freeze_objects, garbage_collection_paused
-from tests.process_state import restored_state
+from tests.process_state import forget_console, restored_state
 
 _CONVENIENCE = ('tests/benchmarks/', 'tests/cli/', 'tests/tools/', 'tests/data/video/')
 # Instructions for enabling skipped tests, keyed by a substring of the skip reason.
@@ -61,6 +61,7 @@ def pytest_collection():
 @pytest.fixture(scope='module', autouse=True)
 def _restored_after_file(tmp_path_factory):
     """Undo the changes of module-scoped fixtures after the last test of their file."""
+    forget_console()
     with restored_state(tmp_path_factory.getbasetemp()):
         yield
 

@@ -97,6 +97,13 @@ def restored_state(temporary_root: Path) -> Iterator[None]:
         yield
 
 
+def forget_console() -> None:
+    """Undo any logging outside of a test, as by a finalizer, which binds BasicSR's logger to an earlier stderr."""
+    logger = logging.getLogger('basicsr')
+    logger.handlers, logger.propagate = list(filter(_is_of_pytest, logger.handlers)), True
+    basicsr_logger.initialized_logger.clear()
+
+
 def _clear_caches() -> None:
     for module, name in (each.split(':') for each in CACHES):
         if module in sys.modules:
