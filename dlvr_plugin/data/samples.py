@@ -147,7 +147,7 @@ def list_inputs(dataset: Any) -> list[str]:
     if not is_known_code(type(dataset)) or has_whole_clips(dataset):
         return []
     if info := getattr(dataset, 'data_info', None):
-        return [each if isinstance(each, str) else each[len(each) // 2] for each in info['lq_path']]
+        return [each if isinstance(each, str) else each[len(each) // 2] for each in info.get('lq_path', ())]
     return [path for clip in list_clips(dataset) if not clip.name for path in clip.files.get('lq', ())]
 
 
