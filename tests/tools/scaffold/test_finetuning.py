@@ -57,9 +57,9 @@ def test_basicsr_checkpoint_needs_no_option_file(network, method):
     )
     assert network.items() <= opt['network_g'].items()
     assert (opt['train'].get('freeze_g') == 'all_but_reconstruction') == (network is BASICVSR)
-    assert (
-        (opt['model_type'] == 'DiscriminativeSpaceModel') == (method == 'paper') != ('perceptual_opt' in opt['train'])
-    )
+    assert (opt['model_type'] == 'DiscriminativeSpaceModel') == (method == 'paper')
+    loss = 'AntialiasingLoss' if method == 'paper' else 'LearnedPerceptualLoss'
+    assert opt['train']['perceptual_opt']['type'] == loss
     assert 'lpips' in opt['val']['metrics']
     assert (opt['datasets']['val']['clips'], opt['datasets']['train']['exclude_clips']) == (['b'], ['b', 'flash'])
     file = next(Path('mine').glob('1_*'))
