@@ -260,7 +260,7 @@ def _needs_care(model: BaseModel, dataset: Any) -> bool:
 
 
 def needs_own_folder(model: BaseModel, dataset: Any) -> bool:
-    """Return True if the images of a validation set would replace those of a set that was validated before it."""
+    """Return True if a validation set's images would replace the images of an earlier set."""
     name, sets = str(getattr(dataset, 'opt', {}).get('name')), vars(model).setdefault(_IMAGE_NAMES, {})
     sets[name] = {each.lower() for (clip, _), each in name_outputs(dataset).items() if not clip}
     is_shared = any(sets[name] & sets[other] for other in takewhile(name.__ne__, sets))
