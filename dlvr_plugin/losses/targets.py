@@ -7,6 +7,7 @@ from torch import Tensor, nn
 
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.method._tensors.inputs import check_tensors
 
 # The position and the usual names of a loss's first two arguments.
 _FRAME_KEYS = ((0, 'pred', 'output', 'input', 'x'), (1, 'target', 'gt', 'y'))
@@ -106,7 +107,9 @@ def target_of(name: str, output: Tensor, gt: Tensor) -> Tensor:
 
     Raises:
         InvalidValueError: If a window has an even number of frames.
+        InvalidTypeError: If an argument is not a tensor.
     """
+    check_tensors(name, output, gt)
     if is_window_of(output, gt):
         center = around_center(name, gt)
         return center if output.dim() == 5 else center[:, 0]

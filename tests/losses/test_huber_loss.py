@@ -120,6 +120,11 @@ def test_mask_with_fewer_dimensions_is_broadcast(shape):
     assert HuberLoss()(pred, target, weight).item() == pytest.approx(expected, rel=1e-12)
 
 
+def test_list_of_outputs_is_rejected_with_the_cause():
+    with pytest.raises(TypeError, match=r'HuberLoss.*got list'):
+        HuberLoss()([torch.rand(1, 3, 4, 4)] * 2, torch.rand(1, 3, 4, 4))
+
+
 def test_mask_whose_samples_would_become_channels_is_rejected():
     with pytest.raises(ValueError, match=r'\(3, 4, 6\)'):
         HuberLoss()(*torch.rand(2, 3, 3, 4, 6), torch.rand(3, 4, 6))

@@ -26,14 +26,19 @@ class Clips(NamedTuple):
     weight: Tensor | None
 
 
-def check_order(name: str, output: Tensor, target: Tensor) -> None:
-    """Reject arguments that are not tensors, and ground truth that alone requires a gradient, which it never gets."""
+def check_tensors(name: str, output: object, target: object) -> None:
+    """Raise InvalidTypeError if an argument of the loss ``name`` is not a tensor, such as a list of outputs."""
     for each in (output, target):
         if not isinstance(each, Tensor):
             raise InvalidTypeError(
                 f'{name} requires one tensor as the output and one as the ground truth, got {type(each).__name__}. If '
                 'the generator returns several outputs, pass only the restored frames.'
             )
+
+
+def check_order(name: str, output: Tensor, target: Tensor) -> None:
+    """Run ``check_tensors``, and raise InvalidValueError if only the ground truth requires a gradient."""
+    check_tensors(name, output, target)
     if torch.is_grad_enabled() and target.requires_grad and not output.requires_grad:
         raise InvalidValueError(
             f'The arguments of {name} appear to be swapped: only the second one requires a gradient, but only the '

@@ -27,7 +27,14 @@ import torch
 from torch import nn
 
 from dlvr_plugin.core.basicsr_api import from_basicsr, get_logger
-from dlvr_plugin.core.errors import DataError, FailedStepError, InvalidValueError, UserError, with_causes
+from dlvr_plugin.core.errors import (
+    DataError,
+    FailedStepError,
+    InvalidTypeError,
+    InvalidValueError,
+    UserError,
+    with_causes,
+)
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.random_state import random_states_kept
 from dlvr_plugin.core.registries import LOSS_REGISTRY, METRIC_REGISTRY
@@ -188,7 +195,7 @@ def explaining_failure(
         yield
     except Exception as error:
         if is_out_of_memory(error) or (
-            isinstance(error, UserError) and not isinstance(error, (InvalidValueError, DataError))
+            isinstance(error, UserError) and not isinstance(error, (InvalidTypeError, InvalidValueError, DataError))
         ):
             raise
         problem = None
