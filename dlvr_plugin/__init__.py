@@ -45,8 +45,8 @@ from dlvr_plugin.core.version import __version__
 from dlvr_plugin.stored.pickles import find_moved_classes
 
 if TYPE_CHECKING:
-    from dlvr_plugin.method.learned_perceptual_loss import LearnedPerceptualLoss
-    from dlvr_plugin.method.plain_loss import PlainLoss
+    from dlvr_plugin.method.recipes.learned_perceptual_loss import LearnedPerceptualLoss
+    from dlvr_plugin.method.recipes.plain_loss import PlainLoss
     from dlvr_plugin.runs.inference.loading import load_network
 
 __all__ = ['LearnedPerceptualLoss', 'PlainLoss', '__version__', 'load_network', 'register']
@@ -55,7 +55,7 @@ __all__ = ['LearnedPerceptualLoss', 'PlainLoss', '__version__', 'load_network', 
 def __getattr__(name: str) -> Any:
     """Import the losses, ``load_network`` and the subpackages on first use."""
     if name in ('LearnedPerceptualLoss', 'PlainLoss'):
-        return getattr(importlib.import_module(f'{__name__}.method.learned_perceptual_loss'), name)
+        return getattr(importlib.import_module(f'{__name__}.method.recipes.learned_perceptual_loss'), name)
     if name == 'load_network':
         return importlib.import_module(f'{__name__}.runs.inference.loading').load_network
     if name.isidentifier() and not name.startswith('_') and importlib.util.find_spec(f'{__name__}.{name}'):

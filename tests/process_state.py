@@ -26,7 +26,7 @@ from dlvr_plugin.core import user_modules
 from dlvr_plugin.core.program import RUN_RESOURCES
 from dlvr_plugin.core.registries import REGISTRIES
 from dlvr_plugin.losses import loss_lookup
-from dlvr_plugin.method._runtime import calls
+from dlvr_plugin.method.trainer_support import calls
 from dlvr_plugin.metrics.spec import METRICS
 
 GLOBALS = (

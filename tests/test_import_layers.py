@@ -8,14 +8,7 @@ import pytest
 from tests.import_layers import wrong_imports
 
 PACKAGE = Path(__file__).resolve().parents[1] / 'dlvr_plugin'
-METHOD_LAYERS = [
-    {'_tensors', 'reference'},
-    {'paper'},
-    {'recipes'},
-    {'plain_loss', '_runtime'},
-    {'learned_perceptual_loss'},
-    {'__init__'},
-]
+METHOD_LAYERS = [{'frames', 'reference'}, {'paper'}, {'trainer_support'}, {'recipes'}, {'__init__'}]
 
 
 def test_packages_import_only_from_lower_layers():

@@ -37,7 +37,7 @@ import torch.utils._python_dispatch as dispatch
 from torch import nn
 from torch.utils.checkpoint import checkpoint
 
-from dlvr_plugin.method._runtime import recomputation
+from dlvr_plugin.method.trainer_support import recomputation
 from dlvr_plugin.models.windows import version_of
 from dlvr_plugin.runs.training.updates import _divide
 from tests.helpers import REPOSITORY

@@ -9,7 +9,7 @@ from torch import Tensor, nn
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.losses.targets import target_of
-from dlvr_plugin.method._runtime.calls import note_call
+from dlvr_plugin.method.trainer_support.calls import note_call
 
 _PATCH = 32  # patch size in pixels; patches overlap by half
 

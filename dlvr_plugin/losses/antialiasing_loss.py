@@ -9,11 +9,11 @@ from dlvr_plugin.core.declarations import Range, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.versions import autocast_disabled
 from dlvr_plugin.losses.targets import target_of
-from dlvr_plugin.method._runtime.calls import note_call
-from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
-from dlvr_plugin.method._tensors.inputs import MIN_SIZE, as_clips, check_order
+from dlvr_plugin.method.frames.inputs import MIN_SIZE, as_clips, check_order
 from dlvr_plugin.method.paper.huber import Weight
 from dlvr_plugin.method.recipes.builtin import ANTIALIASED, SETTINGS
+from dlvr_plugin.method.trainer_support.calls import note_call
+from dlvr_plugin.method.trainer_support.scalar_loss import as_scalar_loss
 
 
 class AntialiasingLoss(nn.Module):

@@ -10,9 +10,9 @@ from dlvr_plugin.core.declarations import NOT_EMPTY, Built, check_arguments
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.losses.loss_lookup import build_loss
 from dlvr_plugin.losses.targets import arguments_for
-from dlvr_plugin.method._runtime.calls import note_call
-from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
 from dlvr_plugin.method.paper.huber import Weight
+from dlvr_plugin.method.trainer_support.calls import note_call
+from dlvr_plugin.method.trainer_support.scalar_loss import as_scalar_loss
 
 if TYPE_CHECKING:
     _Entry = Mapping[str, Any] | Callable[..., Any]

@@ -7,9 +7,9 @@ from torch import Tensor
 
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built
 from dlvr_plugin.losses.matching_loss import Layers, MatchingLoss, Shift
-from dlvr_plugin.method._runtime.calls import note_call
-from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
 from dlvr_plugin.method.paper.huber import Delta, Weight
+from dlvr_plugin.method.trainer_support.calls import note_call
+from dlvr_plugin.method.trainer_support.scalar_loss import as_scalar_loss
 
 
 class ContentMatchingLoss(MatchingLoss):

@@ -15,14 +15,14 @@ from dlvr_plugin.core.versions import uncompiled
 from dlvr_plugin.losses.frozen_t import checked_network
 from dlvr_plugin.losses.loss_network_file import build_loss_network
 from dlvr_plugin.losses.matching_loss import Features, MatchingLoss, Shift, check_architecture
-from dlvr_plugin.method._runtime.calls import note_call, warn_caller
-from dlvr_plugin.method._runtime.learning_t import LearningT
-from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
+from dlvr_plugin.method.paper.bundled_t import BUNDLED_T
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching, total_loss
 from dlvr_plugin.method.paper.huber import Weight
 from dlvr_plugin.method.paper.joint_step import weights_copied
 from dlvr_plugin.method.paper.loss_network import BNStatistics, JointPass
-from dlvr_plugin.method.recipes.bundled_t import BUNDLED_T
+from dlvr_plugin.method.trainer_support.calls import note_call, warn_caller
+from dlvr_plugin.method.trainer_support.learning_t import LearningT
+from dlvr_plugin.method.trainer_support.scalar_loss import as_scalar_loss
 
 _LEARNING_DEFAULTS = {'lr': 1e-5, 'bn_statistics': 'joint', 'init_t_iters': 0, 'synchronize': True}
 

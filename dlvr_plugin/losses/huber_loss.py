@@ -8,8 +8,8 @@ from torch import Tensor, nn
 from dlvr_plugin.core.declarations import check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.losses.targets import check_floating, report_narrow_output, target_of
-from dlvr_plugin.method._runtime.calls import note_call
 from dlvr_plugin.method.paper.huber import Delta, Reduction, Weight, huber_loss
+from dlvr_plugin.method.trainer_support.calls import note_call
 
 
 class HuberLoss(nn.Module):

@@ -6,8 +6,8 @@ from typing import Any
 from torch import Tensor
 
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
+from dlvr_plugin.method.paper.bundled_t import is_bundled, narrowed
 from dlvr_plugin.method.paper.loss_network import LossNetT
-from dlvr_plugin.method.recipes.bundled_t import is_bundled, narrowed
 from dlvr_plugin.method.recipes.texture_network import TextureNetT
 
 _NETWORKS = {'LossNetT': LossNetT, 'TextureNetT': TextureNetT}  # these work without BasicSR

@@ -8,8 +8,8 @@ from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import LpipsNet
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, check_arguments
 from dlvr_plugin.losses.targets import target_of
-from dlvr_plugin.method._runtime.calls import note_call
-from dlvr_plugin.method.recipes.random_shift import shift_at_random
+from dlvr_plugin.method.frames.random_shift import shift_at_random
+from dlvr_plugin.method.trainer_support.calls import note_call
 
 
 class LPIPSLoss(nn.Module):

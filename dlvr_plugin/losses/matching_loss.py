@@ -15,13 +15,13 @@ from dlvr_plugin.core.versions import is_compiling
 from dlvr_plugin.losses.frozen_t import FrozenTHolder
 from dlvr_plugin.losses.loss_network_file import build_loss_network
 from dlvr_plugin.losses.targets import around_center, check_floating, is_window_of, report_narrow_output
-from dlvr_plugin.method._runtime.calls import callers
-from dlvr_plugin.method._tensors.inputs import check_order
+from dlvr_plugin.method.frames.inputs import check_order
+from dlvr_plugin.method.frames.random_shift import check_shift, fitting_shift, shift_at_random
+from dlvr_plugin.method.paper.bundled_t import BUNDLED_T, is_bundled
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching
 from dlvr_plugin.method.paper.huber import Weight
 from dlvr_plugin.method.paper.loss_network import LossNetT, LossNetwork, fake_windows, windows
-from dlvr_plugin.method.recipes.bundled_t import BUNDLED_T, is_bundled
-from dlvr_plugin.method.recipes.random_shift import check_shift, fitting_shift, shift_at_random
+from dlvr_plugin.method.trainer_support.calls import callers
 from dlvr_plugin.stored.pickles import upgrade_matching_loss
 from dlvr_plugin.weights.model_zoo import resolve_weights
 

@@ -8,10 +8,10 @@ from torch import Tensor
 from dlvr_plugin.core.declarations import POSITIVE, Built, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.losses.matching_loss import Layers, MatchingLoss, Shift
-from dlvr_plugin.method._runtime.calls import note_call
-from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
 from dlvr_plugin.method.paper.feature_matching import RelationDistance
 from dlvr_plugin.method.paper.huber import Delta, Weight
+from dlvr_plugin.method.trainer_support.calls import note_call
+from dlvr_plugin.method.trainer_support.scalar_loss import as_scalar_loss
 
 
 class RelationMatchingLoss(MatchingLoss):

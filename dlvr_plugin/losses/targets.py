@@ -7,7 +7,7 @@ from torch import Tensor, nn
 
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.method._tensors.inputs import check_tensors
+from dlvr_plugin.method.frames.inputs import check_tensors
 
 # The position and the usual names of a loss's first two arguments.
 _FRAME_KEYS = ((0, 'pred', 'output', 'input', 'x'), (1, 'target', 'gt', 'y'))

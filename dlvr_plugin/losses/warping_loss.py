@@ -9,8 +9,8 @@ from torch import Tensor, nn
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.losses.targets import target_of
-from dlvr_plugin.method._runtime.calls import note_call
 from dlvr_plugin.method.paper.huber import Delta, huber
+from dlvr_plugin.method.trainer_support.calls import note_call
 from dlvr_plugin.ops.flow import estimate_flow, warp
 
 _OCCLUSION = 50  # decay rate of a pixel's weight with its squared warping error in the ground truth

@@ -20,7 +20,7 @@ from torch import Tensor, nn
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.losses import CombinedLoss, RelationMatchingLoss, SequenceLoss, add_up
-from dlvr_plugin.method.recipes.bundled_t import is_bundled, narrowed
+from dlvr_plugin.method.paper.bundled_t import is_bundled, narrowed
 from dlvr_plugin.models.host_contract import (
     PerceptualCalls,
     check_paired,

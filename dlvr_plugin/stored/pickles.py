@@ -18,25 +18,36 @@ _MOVED = {
         'archs.zero_preserving_block': 'archs.layers',
         'losses.feature_matching': 'method.paper.feature_matching',
         'losses.matching_losses': 'losses',
+        'method._runtime.hidden_state': 'method.trainer_support.hidden_state',
+        'method._runtime.input_monitor': 'method.recipes.input_monitor',
+        'method._runtime.learning_t': 'method.trainer_support.learning_t',
+        'method._runtime.scalar_loss': 'method.trainer_support.scalar_loss',
+        'method._runtime.self_training_t': 'method.trainer_support.self_training_t',
         'method.feature_matching': 'method.paper.feature_matching',
-        'method.hidden_state': 'method._runtime.hidden_state',
-        'method.input_monitor': 'method._runtime.input_monitor',
+        'method.hidden_state': 'method.trainer_support.hidden_state',
+        'method.input_monitor': 'method.recipes.input_monitor',
+        'method.learned_perceptual_loss': 'method.recipes.learned_perceptual_loss',
         'method.loss_network': 'method.paper.loss_network',
         'method.paper.spatial_block': 'method.paper.layers',
         'method.paper.temporal_conv': 'method.paper.layers',
-        'method.random_shift': 'method.recipes.random_shift',
-        'method.recipes.antialiasing_terms': 'method.recipes.terms',
+        'method.plain_loss': 'method.recipes.plain_loss',
+        'method.random_shift': 'method.frames.random_shift',
+        'method.recipes.antialiasing_terms': 'method.recipes.extra_terms',
         'method.recipes.backbone': 'method.recipes.backbone_network',
+        'method.recipes.bundled_t': 'method.paper.bundled_t',
         'method.recipes.choice': 'method.recipes.builtin',
-        'method.recipes.excess_penalty': 'method.recipes.terms',
-        'method.recipes.grid_penalty': 'method.recipes.terms',
-        'method.recipes.texture_terms': 'method.recipes.terms',
-        'method.scalar_loss': 'method._runtime.scalar_loss',
-        'method.self_training_t': 'method._runtime.self_training_t',
+        'method.recipes.excess_penalty': 'method.recipes.extra_terms',
+        'method.recipes.grid_penalty': 'method.recipes.extra_terms',
+        'method.recipes.random_shift': 'method.frames.random_shift',
+        'method.recipes.terms': 'method.recipes.extra_terms',
+        'method.recipes.texture_terms': 'method.recipes.extra_terms',
+        'method.scalar_loss': 'method.trainer_support.scalar_loss',
+        'method.self_training_t': 'method.trainer_support.self_training_t',
         'method.temporal_conv': 'method.paper.layers',
         'method.texture_network': 'method.recipes.texture_network',
     }.items()
 }
+_REMOVED_PACKAGES = ('dlvr_plugin.method._runtime',)  # Python imports a module's package before the module
 # The attributes that the first release of each class did not have, with the values that keep its behavior.
 _ADDED_TO_LEARNED_LOSS = {
     'num_channels': 3,
@@ -56,6 +67,8 @@ class _MovedModules(MetaPathFinder, Loader):
     """Resolves the old paths. Users call ``torch.load`` themselves, so a custom unpickler cannot do it."""
 
     def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
+        if name in _REMOVED_PACKAGES:
+            return ModuleSpec(name, None, is_package=True)
         return ModuleSpec(name, self) if name in _MOVED else None
 
     def exec_module(self, module: ModuleType) -> None:

@@ -8,8 +8,8 @@ from torch import Tensor
 
 from dlvr_plugin import LearnedPerceptualLoss
 from dlvr_plugin.archs import LossNetT, TextureNetT
+from dlvr_plugin.method.frames.local_filters import fine_detail, local_mean
 from dlvr_plugin.method.recipes.builtin import TEXTURE
-from dlvr_plugin.method.recipes.local_filters import fine_detail, local_mean
 
 Ingredient = Literal['local_means', 'high_pass', 'full_resolution', 'gray', 'flips', 'contrast', 'decay']
 

@@ -6,7 +6,7 @@ import torch
 import torch.nn.functional as F
 from torch import nn
 
-from dlvr_plugin.method.learned_perceptual_loss import LearnedPerceptualLoss
+from dlvr_plugin.method.recipes.learned_perceptual_loss import LearnedPerceptualLoss
 
 
 def pair(*shape, seed=0):

@@ -7,8 +7,8 @@ import torch
 import torch.nn.functional as F
 
 from dlvr_plugin.core.errors import CheckpointError, UserError
-from dlvr_plugin.method.learned_perceptual_loss import LearnedPerceptualLoss
 from dlvr_plugin.method.recipes import backbone_network
+from dlvr_plugin.method.recipes.learned_perceptual_loss import LearnedPerceptualLoss
 from tests.method.calls import assert_near, assert_same, blurred_pair, pair, seeded_loss, state_of, step
 from tests.method.references import huber, window_means
 

@@ -8,7 +8,7 @@ import pytest
 import torch
 
 from dlvr_plugin.method.recipes.builtin import BACKBONE
-from dlvr_plugin.method.recipes.terms import excess_penalty, grid_penalty
+from dlvr_plugin.method.recipes.extra_terms import excess_penalty, grid_penalty
 from tests.method.calls import assert_near, pair, seeded_loss, step
 
 

@@ -14,8 +14,8 @@ from torch.utils._python_dispatch import TorchDispatchMode
 from torch.utils.checkpoint import checkpoint
 
 from dlvr_plugin.core.errors import InvalidValueError, NotDifferentiableError
-from dlvr_plugin.method._runtime import self_training_t
-from dlvr_plugin.method.learned_perceptual_loss import LearnedPerceptualLoss
+from dlvr_plugin.method.recipes.learned_perceptual_loss import LearnedPerceptualLoss
+from dlvr_plugin.method.trainer_support import self_training_t
 from tests.method.calls import assert_near, assert_same, pair, seeded_loss, state_of, step
 
 pytestmark = pytest.mark.filterwarnings('error:LearnedPerceptualLoss')

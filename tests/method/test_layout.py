@@ -5,9 +5,9 @@ import torch
 from torch.utils._python_dispatch import TorchDispatchMode
 
 from dlvr_plugin.core import versions
-from dlvr_plugin.method._tensors import layout
-from dlvr_plugin.method.recipes.random_shift import ShiftByStep
-from dlvr_plugin.method.recipes.terms import fidelity_loss
+from dlvr_plugin.method.frames import layout
+from dlvr_plugin.method.frames.random_shift import ShiftByStep
+from dlvr_plugin.method.recipes.extra_terms import fidelity_loss
 from dlvr_plugin.method.recipes.texture_network import TextureNetT
 
 needs_meta_kernels = pytest.mark.skipif(torch.__version__ < '2.4', reason='requires the meta kernels of PyTorch 2.4')

@@ -4,7 +4,7 @@ import pytest
 import torch
 import torch.nn.functional as F
 
-from dlvr_plugin.method._tensors.masks import fill_holes, masked_batch_norm
+from dlvr_plugin.method.frames.masks import fill_holes, masked_batch_norm
 from tests.method.calls import assert_near, blurred_pair, seeded_loss, step
 
 pytestmark = pytest.mark.filterwarnings('error:LearnedPerceptualLoss')

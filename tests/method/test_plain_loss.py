@@ -5,8 +5,8 @@ import copy
 import pytest
 import torch
 
-from dlvr_plugin.method.plain_loss import PlainLoss
 from dlvr_plugin.method.recipes.builtin import RECIPES
+from dlvr_plugin.method.recipes.plain_loss import PlainLoss
 from tests.method.calls import assert_near, assert_same, pair, seeded_loss, state_of, step
 
 

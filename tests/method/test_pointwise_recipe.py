@@ -4,8 +4,8 @@ import pytest
 import torch
 import torch.nn.functional as F
 
-from dlvr_plugin.method._runtime import self_training_t
-from dlvr_plugin.method.learned_perceptual_loss import LearnedPerceptualLoss
+from dlvr_plugin.method.recipes.learned_perceptual_loss import LearnedPerceptualLoss
+from dlvr_plugin.method.trainer_support import self_training_t
 from tests.method.calls import assert_near, pair, seeded_loss, state_of, step
 from tests.method.references import huber
 

@@ -8,9 +8,9 @@ import pytest
 import torch
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.method.learned_perceptual_loss import LearnedPerceptualLoss
 from dlvr_plugin.method.paper import feature_matching
 from dlvr_plugin.method.recipes.builtin import POINTWISE, TEXTURE
+from dlvr_plugin.method.recipes.learned_perceptual_loss import LearnedPerceptualLoss
 from dlvr_plugin.method.recipes.recipe import Term
 from tests.method.calls import Model, assert_near, assert_same, pair, seeded_loss, state_of, step
 

@@ -5,8 +5,8 @@ import torch
 
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.core.shared_generator import sharing
-from dlvr_plugin.method._tensors.inputs import as_clips
-from dlvr_plugin.method.recipes.terms import grid_penalty
+from dlvr_plugin.method.frames.inputs import as_clips
+from dlvr_plugin.method.recipes.extra_terms import grid_penalty
 from tests.method.calls import assert_near, assert_same, pair, seeded_loss, state_of, step
 
 pytestmark = pytest.mark.filterwarnings('error:LearnedPerceptualLoss')

@@ -12,7 +12,7 @@ import torch
 import torch.distributed as dist
 from torch import nn
 
-from dlvr_plugin.method.learned_perceptual_loss import LearnedPerceptualLoss
+from dlvr_plugin.method.recipes.learned_perceptual_loss import LearnedPerceptualLoss
 from tests.forkserver import run_two_ranks
 from tests.method.calls import Model, assert_same, pair, seeded_loss, state_of
 

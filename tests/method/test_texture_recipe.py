@@ -5,8 +5,8 @@ import torch
 import torch.nn.functional as F
 
 from dlvr_plugin.losses import DiscriminativeSpaceLoss
-from dlvr_plugin.method.learned_perceptual_loss import LearnedPerceptualLoss
-from dlvr_plugin.method.recipes.terms import fidelity_loss
+from dlvr_plugin.method.recipes.extra_terms import fidelity_loss
+from dlvr_plugin.method.recipes.learned_perceptual_loss import LearnedPerceptualLoss
 from dlvr_plugin.method.recipes.texture_network import TextureNetT
 from tests.method.calls import assert_near, assert_same, pair, seeded_loss, state_of, step
 from tests.method.references import huber, window_means

@@ -8,8 +8,8 @@ import torch
 import torch.nn.functional as F
 from basicsr.models import build_model
 
+from dlvr_plugin.method.paper.bundled_t import BUNDLED_T
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching
-from dlvr_plugin.method.recipes.bundled_t import BUNDLED_T
 from dlvr_plugin.ops.resize import bicubic_downsample
 from dlvr_plugin.tools.engine.bundled_models import bundled_models
 from dlvr_plugin.weights.checkpoint import read_checkpoint

@@ -14,7 +14,7 @@ from dlvr_plugin.core.basicsr_api import from_basicsr, get_logger
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.wrappers import name_arguments
-from dlvr_plugin.method._runtime.calls import WAITING
+from dlvr_plugin.method.trainer_support.calls import WAITING
 from dlvr_plugin.weights.checkpoint import read_checkpoint, write_checkpoint
 from dlvr_plugin.weights.held_losses import (
     keep_loss_settings,

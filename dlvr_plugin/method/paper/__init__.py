@@ -5,4 +5,6 @@
 3. ``feature_matching``: the content and relation losses that train the generator (equations 2, 4 and 6), with the
    distance in ``huber`` (equations 3 and 5).
 4. ``joint_step``: one pass of T that provides the gradients of both networks.
+
+``layers`` has the fast paths of T, and ``bundled_t`` the location of a pretrained T.
 """

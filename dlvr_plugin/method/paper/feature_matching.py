@@ -13,7 +13,7 @@ from torch import Tensor
 
 from dlvr_plugin.core.declarations import NOT_EMPTY, NOT_NEGATIVE, POSITIVE, NoOption, check_fields
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.method._tensors.masks import weight_at, weighted_mean
+from dlvr_plugin.method.frames.masks import weight_at, weighted_mean
 from dlvr_plugin.method.paper.huber import Delta, Weight, huber, huber_loss
 
 RelationDistance = Literal['elementwise', 'mean']

@@ -12,8 +12,8 @@ import torch.nn.functional as F
 import torch.nn.modules.module as module_globals
 from torch import Tensor, nn
 
-from dlvr_plugin.method._tensors.layout import safe_layout
-from dlvr_plugin.method._tensors.masks import masked_batch_norm
+from dlvr_plugin.method.frames.layout import safe_layout
+from dlvr_plugin.method.frames.masks import masked_batch_norm
 
 _HOOKS = ('_forward_pre_hooks', '_forward_hooks', '_backward_pre_hooks', '_backward_hooks')
 Norm = Literal['batch', 'frozen', 'sync']

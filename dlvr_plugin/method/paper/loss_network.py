@@ -14,8 +14,8 @@ from torch import Tensor, nn
 from dlvr_plugin.core.choices import COLOR_INIT_SCALE
 from dlvr_plugin.core.declarations import CHANNELS, FREE, NOT_EMPTY, NOT_NEGATIVE, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.method._tensors.layout import safe_layout
-from dlvr_plugin.method._tensors.masks import mask_at
+from dlvr_plugin.method.frames.layout import safe_layout
+from dlvr_plugin.method.frames.masks import mask_at
 from dlvr_plugin.method.paper.layers import Norm, SpatialBlock, TemporalConv, call_on_clips, is_plain, is_plain_conv
 
 BNStatistics = Literal['joint', 'per_sequence']

@@ -7,7 +7,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor
 
-from dlvr_plugin.method._tensors.masks import weighted_mean
+from dlvr_plugin.method.frames.masks import weighted_mean
 
 
 class SequenceLoss(NamedTuple):

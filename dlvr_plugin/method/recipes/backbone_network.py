@@ -14,10 +14,10 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.method._tensors.layout import StemOnCpu, safe_layout, standard_layout
-from dlvr_plugin.method._tensors.masks import MaskedNorm, mask_at, pooled_mask
+from dlvr_plugin.method.frames.layout import StemOnCpu, safe_layout, standard_layout
+from dlvr_plugin.method.frames.local_filters import block_mean
+from dlvr_plugin.method.frames.masks import MaskedNorm, mask_at, pooled_mask
 from dlvr_plugin.method.paper.loss_network import BNStatistics, Fake, JointPass, LossNetT, LossNetwork
-from dlvr_plugin.method.recipes.local_filters import block_mean
 
 BUNDLED_BACKBONE = Path(__file__).with_name('bundled_backbone.pth')
 RESNET18_URL = (

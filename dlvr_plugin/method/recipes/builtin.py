@@ -4,11 +4,10 @@ from dataclasses import replace
 from functools import partial
 from typing import Literal, NamedTuple
 
+from dlvr_plugin.method.paper.bundled_t import CLASSIFIER_CHANNELS, bundled_network
 from dlvr_plugin.method.paper.loss_network import LossNetT
 from dlvr_plugin.method.recipes.backbone_network import BackboneNetT
-from dlvr_plugin.method.recipes.bundled_t import CLASSIFIER_CHANNELS, bundled_network
-from dlvr_plugin.method.recipes.recipe import Recipe, Term
-from dlvr_plugin.method.recipes.terms import (
+from dlvr_plugin.method.recipes.extra_terms import (
     alias_penalty,
     coarse_error,
     coarse_scale,
@@ -20,6 +19,7 @@ from dlvr_plugin.method.recipes.terms import (
     grid_penalty,
     local_grid_penalty,
 )
+from dlvr_plugin.method.recipes.recipe import Recipe, Term
 from dlvr_plugin.method.recipes.texture_network import TextureNetT
 
 MATCHING_SCALE = 50.0

@@ -7,7 +7,7 @@ from typing import Any
 from torch import Tensor
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.method._tensors.inputs import Clips
+from dlvr_plugin.method.frames.inputs import Clips
 from dlvr_plugin.method.paper.loss_network import LossNetwork
 
 LONGEST_NAME = 64

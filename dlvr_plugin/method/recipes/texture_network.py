@@ -8,10 +8,10 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from dlvr_plugin.core.declarations import NOT_EMPTY, NOT_NEGATIVE, check_arguments
-from dlvr_plugin.method._tensors.masks import mask_at
+from dlvr_plugin.method.frames.local_filters import fine_detail, local_mean
+from dlvr_plugin.method.frames.masks import mask_at
 from dlvr_plugin.method.paper.layers import Norm, SpatialBlock, call_on_clips
 from dlvr_plugin.method.paper.loss_network import Channels, LossNetT
-from dlvr_plugin.method.recipes.local_filters import fine_detail, local_mean
 
 TEXTURE_CHANNELS = (24, 48, 64)
 _STRIDE = 8  # of the local means, in pixels; each one covers 16x16 pixels

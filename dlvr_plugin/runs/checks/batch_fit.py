@@ -20,7 +20,7 @@ from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.log import muted
 from dlvr_plugin.core.random_state import random_states_kept
 from dlvr_plugin.losses.targets import accepts_windows, are_frames, is_window_of
-from dlvr_plugin.method._runtime.scalar_loss import ScalarLoss
+from dlvr_plugin.method.trainer_support.scalar_loss import ScalarLoss
 from dlvr_plugin.options.yaml_reader import value_at
 from dlvr_plugin.runs.checks.loss_inputs import describe_broadcast, frame_losses_of, is_fitted
 from dlvr_plugin.weights.held_losses import LOSS_OPTIONS

@@ -33,7 +33,7 @@ from dlvr_plugin.core.workers import gather
 from dlvr_plugin.losses.combined_loss import CombinedLoss
 from dlvr_plugin.losses.loss_lookup import find_loss
 from dlvr_plugin.losses.targets import find_frame_keys
-from dlvr_plugin.method._runtime.calls import RECORDS
+from dlvr_plugin.method.trainer_support.calls import RECORDS
 from dlvr_plugin.options.yaml_reader import KeyPath, OptionsError, dotted, typed_sections, value_at
 from dlvr_plugin.runs.checks.conflicts.setup import Setup
 from dlvr_plugin.runs.checks.model_code import ModelCode

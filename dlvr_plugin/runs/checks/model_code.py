@@ -16,7 +16,7 @@ from torch import nn
 
 from dlvr_plugin.core.basicsr_api import source_of
 from dlvr_plugin.core.known_code import is_known_code
-from dlvr_plugin.method._runtime.calls import callers
+from dlvr_plugin.method.trainer_support.calls import callers
 from dlvr_plugin.weights.held_losses import modules_of
 
 _SETUP = ('__init__', 'init_training_settings')

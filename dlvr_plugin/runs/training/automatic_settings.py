@@ -12,7 +12,7 @@ from dlvr_plugin.core.basicsr_api import get_logger, hash_source
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.stock_functions import stock_hash
 from dlvr_plugin.core.wrappers import Function, wrap
-from dlvr_plugin.method._tensors.inputs import MIN_SIZE
+from dlvr_plugin.method.frames.inputs import MIN_SIZE
 from dlvr_plugin.method.recipes.builtin import SETTINGS
 from dlvr_plugin.options.yaml_reader import dotted, value_at
 from dlvr_plugin.runs.checks.conflicts.setup import PIXEL_LOSSES, Loss, Setup, number

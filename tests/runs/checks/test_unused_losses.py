@@ -16,7 +16,7 @@ from basicsr.utils.registry import LOSS_REGISTRY, MODEL_REGISTRY
 
 from dlvr_plugin import losses
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.method._runtime.calls import RECORDS
+from dlvr_plugin.method.trainer_support.calls import RECORDS
 from dlvr_plugin.options.yaml_reader import OptionsError
 from tests.basicsr_integration.stock_runs import image_options, weights_in
 from tests.helpers import tiny_options, write_options

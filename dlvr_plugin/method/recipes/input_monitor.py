@@ -12,9 +12,9 @@ from torch import Tensor
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.versions import private
-from dlvr_plugin.method._runtime.calls import warn_caller
-from dlvr_plugin.method._tensors.inputs import Clips
-from dlvr_plugin.method._tensors.masks import normalized
+from dlvr_plugin.method.frames.inputs import Clips
+from dlvr_plugin.method.frames.masks import normalized
+from dlvr_plugin.method.trainer_support.calls import warn_caller
 
 MONITORED_CALLS = 100
 """The number of initial calls whose values are checked. Reading a value makes the CPU wait for the GPU."""

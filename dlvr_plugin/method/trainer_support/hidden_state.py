@@ -13,8 +13,8 @@ from torch import Tensor, nn
 
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.versions import private
-from dlvr_plugin.method._runtime.self_training_t import SelfTrainingT
 from dlvr_plugin.method.paper.loss_network import LossNetwork
+from dlvr_plugin.method.trainer_support.self_training_t import SelfTrainingT
 
 _OVERRIDDEN = {
     '_apply': 'the loss moves to a device only when it is called',

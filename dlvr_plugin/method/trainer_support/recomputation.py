@@ -16,8 +16,8 @@ import torch
 from torch import Tensor, nn
 
 from dlvr_plugin.core.versions import private
-from dlvr_plugin.method._runtime.calls import callers
 from dlvr_plugin.method.paper.joint_step import with_gradient
+from dlvr_plugin.method.trainer_support.calls import callers
 
 try:
     import torch.utils._python_dispatch as _dispatch

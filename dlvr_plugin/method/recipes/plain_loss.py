@@ -16,13 +16,13 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from dlvr_plugin.method._tensors.inputs import MIN_SIZE, Clips, as_clips
-from dlvr_plugin.method._tensors.masks import fill_holes
+from dlvr_plugin.method.frames.inputs import MIN_SIZE, Clips, as_clips
+from dlvr_plugin.method.frames.masks import fill_holes
+from dlvr_plugin.method.frames.random_shift import crop_alike, crop_unmasked
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching
 from dlvr_plugin.method.paper.loss_network import JointPass, LossNetwork, logit_mask
 from dlvr_plugin.method.paper.sequence_loss import cross_entropies
 from dlvr_plugin.method.recipes.builtin import ANTIALIASED, SETTINGS
-from dlvr_plugin.method.recipes.random_shift import crop_alike, crop_unmasked
 from dlvr_plugin.method.recipes.recipe import Recipe
 
 

@@ -8,12 +8,12 @@ from torch import Tensor
 
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.versions import private
-from dlvr_plugin.method._runtime.calls import warn_caller
-from dlvr_plugin.method._runtime.hidden_state import SelfTrainingLoss, find_other_shape
-from dlvr_plugin.method._runtime.self_training_t import SelfTrainingT
 from dlvr_plugin.method.paper.loss_network import LossNetwork
 from dlvr_plugin.method.recipes.builtin import ANTIALIASED, BACKBONE, POINTWISE, RANDOM_T_CHANNELS, TEXTURE
 from dlvr_plugin.method.recipes.recipe import LONGEST_NAME
+from dlvr_plugin.method.trainer_support.calls import warn_caller
+from dlvr_plugin.method.trainer_support.hidden_state import SelfTrainingLoss, find_other_shape
+from dlvr_plugin.method.trainer_support.self_training_t import SelfTrainingT
 
 _FIRST_KERNEL = 'net_t.extractor.0.conv.weight'
 _STEM, _SECOND_BLOCK = 'net_t.backbone.stem.weight', 'net_t.backbone.layers.0.1.conv1.weight'

@@ -7,8 +7,8 @@ from functools import partial
 
 from torch import Tensor
 
-from dlvr_plugin.method._tensors.layout import BlockMeanOnCpu, average_pool
-from dlvr_plugin.method._tensors.masks import ratio
+from dlvr_plugin.method.frames.layout import BlockMeanOnCpu, average_pool
+from dlvr_plugin.method.frames.masks import ratio
 
 
 def block_mean(clip: Tensor, size: int, mask: Tensor | None = None) -> Tensor:

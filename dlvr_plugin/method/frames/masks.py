@@ -9,8 +9,8 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from dlvr_plugin.method._tensors.inputs import Clips
-from dlvr_plugin.method._tensors.layout import average_pool, standard_layout
+from dlvr_plugin.method.frames.inputs import Clips
+from dlvr_plugin.method.frames.layout import average_pool, standard_layout
 
 _RADIUS = 2  # holes up to twice as wide are filled
 _SIDE = 2 * _RADIUS + 1

@@ -8,10 +8,10 @@ from torch import Tensor, nn
 from torch.optim.adam import adam
 
 from dlvr_plugin.core.versions import has_fused_adam
-from dlvr_plugin.method._tensors.masks import weighted_mean
+from dlvr_plugin.method.frames.masks import weighted_mean
+from dlvr_plugin.method.frames.random_shift import ShiftByStep
 from dlvr_plugin.method.paper.loss_network import JointPass, LossNetwork
 from dlvr_plugin.method.paper.sequence_loss import cross_entropies
-from dlvr_plugin.method.recipes.random_shift import ShiftByStep
 from dlvr_plugin.stored.pickles import upgrade_learner
 
 BETAS = (0.9, 0.99)

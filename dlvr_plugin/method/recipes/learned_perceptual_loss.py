@@ -13,21 +13,21 @@ from torch import Tensor
 from dlvr_plugin.core.declarations import CHANNELS, NOT_EMPTY, NOT_NEGATIVE, POSITIVE, check_arguments, check_value
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.versions import autocast_disabled, uncompiled
-from dlvr_plugin.method._runtime.calls import note_call
-from dlvr_plugin.method._runtime.input_monitor import InputMonitor, records_keywords
-from dlvr_plugin.method._runtime.recipe_state import RecipeState, name_tensor
-from dlvr_plugin.method._runtime.recomputation import compute_once
-from dlvr_plugin.method._runtime.scalar_loss import LossWeight, ScalarLoss, as_scalar_loss  # noqa: F401  stored tensors name it here
-from dlvr_plugin.method._runtime.self_training_t import BETAS, SelfTrainingT
-from dlvr_plugin.method._tensors.inputs import MIN_SIZE, Clips, accepted_channels, as_clips, check_inputs
+from dlvr_plugin.method.frames.inputs import MIN_SIZE, Clips, accepted_channels, as_clips, check_inputs
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching
 from dlvr_plugin.method.paper.huber import Weight
 from dlvr_plugin.method.paper.joint_step import joint_step
 from dlvr_plugin.method.paper.loss_network import JointPass, LossNetwork
-from dlvr_plugin.method.plain_loss import PlainLoss
 from dlvr_plugin.method.recipes import builtin
 from dlvr_plugin.method.recipes.builtin import RecipeArguments, choose_recipe
+from dlvr_plugin.method.recipes.input_monitor import InputMonitor, records_keywords
+from dlvr_plugin.method.recipes.plain_loss import PlainLoss
 from dlvr_plugin.method.recipes.recipe import Recipe
+from dlvr_plugin.method.recipes.recipe_state import RecipeState, name_tensor
+from dlvr_plugin.method.trainer_support.calls import note_call
+from dlvr_plugin.method.trainer_support.recomputation import compute_once
+from dlvr_plugin.method.trainer_support.scalar_loss import LossWeight, ScalarLoss, as_scalar_loss  # noqa: F401  stored tensors name it here
+from dlvr_plugin.method.trainer_support.self_training_t import BETAS, SelfTrainingT
 from dlvr_plugin.stored.pickles import upgrade_learned_loss
 
 if TYPE_CHECKING:

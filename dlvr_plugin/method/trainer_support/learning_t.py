@@ -7,14 +7,14 @@ import torch
 from torch import Tensor, nn
 
 from dlvr_plugin.core.versions import autocast_disabled
-from dlvr_plugin.method._runtime.hidden_state import SelfTrainingLoss
-from dlvr_plugin.method._runtime.recomputation import compute_once
-from dlvr_plugin.method._runtime.self_training_t import BETAS, SelfTrainingT, split_like
+from dlvr_plugin.method.frames.random_shift import crop_alike, crop_and_flip
 from dlvr_plugin.method.paper.joint_step import joint_step
 from dlvr_plugin.method.paper.layers import settle_statistics
 from dlvr_plugin.method.paper.loss_network import BNStatistics, JointPass, LossNetT, LossNetwork
 from dlvr_plugin.method.paper.sequence_loss import sequence_loss
-from dlvr_plugin.method.recipes.random_shift import crop_alike, crop_and_flip
+from dlvr_plugin.method.trainer_support.hidden_state import SelfTrainingLoss
+from dlvr_plugin.method.trainer_support.recomputation import compute_once
+from dlvr_plugin.method.trainer_support.self_training_t import BETAS, SelfTrainingT, split_like
 
 _WORSE_THAN_CHANCE = 1.5  # an untrained T has a loss of about 2 ln 2 = 1.39
 

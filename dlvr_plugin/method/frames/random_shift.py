@@ -10,7 +10,7 @@ from torch import Tensor
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.shared_generator import shared_generator
 from dlvr_plugin.core.versions import private
-from dlvr_plugin.method._tensors.inputs import MIN_SIZE, Clips
+from dlvr_plugin.method.frames.inputs import MIN_SIZE, Clips
 
 _TABLE_GROWTH = 128  # steps
 

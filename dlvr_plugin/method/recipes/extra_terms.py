@@ -6,9 +6,9 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor
 
-from dlvr_plugin.method._tensors.layout import average_pool, standard_layout
-from dlvr_plugin.method._tensors.masks import closed_mask, fill_planes, normalized, ratio, weighted_mean
-from dlvr_plugin.method.recipes.local_filters import block_mean, fine_detail, local_mean
+from dlvr_plugin.method.frames.layout import average_pool, standard_layout
+from dlvr_plugin.method.frames.local_filters import block_mean, fine_detail, local_mean
+from dlvr_plugin.method.frames.masks import closed_mask, fill_planes, normalized, ratio, weighted_mean
 
 _NUM_BANDS = 16  # per axis, over the positive and negative frequencies
 _LOWEST = 0.25  # cycles per pixel; coarser detail is left to the other terms

@@ -1,1 +1,0 @@
-"""Private tensor utilities: input conversion, masks, weighted means and memory layouts."""
