@@ -37,6 +37,13 @@ def test_folders_of_the_method_import_only_from_lower_layers():
     assert wrong_imports(PACKAGE / 'method', METHOD_LAYERS[::-1], 'dlvr_plugin.method.')
 
 
+def test_modules_outside_the_learned_loss_import_it_only_to_export_it():
+    pattern = re.compile(r'^from dlvr_plugin\.method\.recipes\b', re.MULTILINE)
+    files = [path for folder in ('archs', 'losses', 'models') for path in (PACKAGE / folder).glob('*.py')]
+    found = {path.relative_to(PACKAGE).as_posix() for path in files if pattern.search(path.read_text('utf-8'))}
+    assert found == {'archs/loss_net_t_arch.py', 'losses/__init__.py'}
+
+
 @pytest.mark.parametrize('package', ['method', 'losses', 'data/clips', 'data/video', 'tools/restoration'])
 def test_package_has_no_import_of_basicsr(package):
     for path in (PACKAGE / package).rglob('*.py'):

@@ -1,17 +1,17 @@
-"""The three antialiasing terms of the default recipe of ``LearnedPerceptualLoss``, for use with any other loss."""
+"""The antialiasing terms as a BasicSR loss. ``method.frames.antialiasing`` implements them."""
 
+from functools import partial
 from typing import Annotated
 
-import torch
 from torch import Tensor, nn
 
 from dlvr_plugin.core.declarations import Range, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.versions import autocast_disabled
 from dlvr_plugin.losses.targets import target_of
+from dlvr_plugin.method.frames.antialiasing import COARSE_SCALE, alias_penalty, coarse_error, local_grid_penalty
 from dlvr_plugin.method.frames.inputs import MIN_SIZE, as_clips, check_order
 from dlvr_plugin.method.paper.huber import Weight
-from dlvr_plugin.method.recipes.builtin import ANTIALIASED, SETTINGS
 from dlvr_plugin.method.trainer_support.calls import note_call
 from dlvr_plugin.method.trainer_support.scalar_loss import as_scalar_loss
 
@@ -77,10 +77,15 @@ class AntialiasingLoss(nn.Module):
                 f'or clips (B, T, C, H, W) of the same shape, with at least {MIN_SIZE}x{MIN_SIZE} pixels. For images, '
                 'the ground truth can also be a window (B, T, C, H, W).'
             )
-        settings = {name: getattr(self, name, default) for name, default in SETTINGS.items()}
+        terms = (
+            (self.fidelity_weight * COARSE_SCALE, coarse_error),
+            (self.grid_weight, partial(local_grid_penalty, period=self.grid_period)),
+            (self.alias_weight, partial(alias_penalty, period=self.grid_period)),
+        )
         with autocast_disabled(output.device):
             clips = as_clips(output, gt, None, time_dim=1, value_range=(0, 1))
             loss = self.l1_weight * (clips.output - clips.target).abs().mean()
-            for factor, value in ANTIALIASED.evaluate_terms(clips, settings, step=torch.tensor(0)):
-                loss = loss + factor * value.mean()
+            for factor, term in terms:
+                if isinstance(factor, Tensor) or factor:  # comparing a tensor would wait for the GPU
+                    loss = loss + factor * term(clips.output, clips.target).mean()
         return as_scalar_loss(self.loss_weight * loss)

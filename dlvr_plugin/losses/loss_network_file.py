@@ -8,9 +8,7 @@ from torch import Tensor
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
 from dlvr_plugin.method.paper.bundled_t import is_bundled, narrowed
 from dlvr_plugin.method.paper.loss_network import LossNetT
-from dlvr_plugin.method.recipes.texture_network import TextureNetT
 
-_NETWORKS = {'LossNetT': LossNetT, 'TextureNetT': TextureNetT}  # these work without BasicSR
 _USE_NET_T = 'Use the net_t_*.pth of a DiscriminativeSpaceModel run, or remove path to use the bundled T.'
 _IN_LOSS = 'learning.net_t.'  # the prefix of T in the state of a DiscriminativeSpaceLoss that trains it
 
@@ -70,8 +68,13 @@ def _trained_in_loss(content: Mapping[str, Any], path: str) -> dict[str, Tensor]
 
 
 def _find_arch(name: str) -> Any:
-    if name in _NETWORKS:
-        return _NETWORKS[name]
+    """Return a network class by name. The two of the plugin work without BasicSR."""
+    if name == 'LossNetT':
+        return LossNetT
+    if name == 'TextureNetT':
+        from dlvr_plugin.method.recipes.texture_network import TextureNetT
+
+        return TextureNetT
     from dlvr_plugin.core.registries import ARCH_REGISTRY  # imports BasicSR
 
     try:

@@ -9,6 +9,7 @@ from types import ModuleType
 from typing import Any
 
 # A pickle names the module of each class. Add an entry when a class of a loss or a network moves.
+# A custom recipe also names its functions, all of which method.recipes.builtin imports.
 _MOVED = {
     f'dlvr_plugin.{old}': f'dlvr_plugin.{new}'
     for old, new in {
@@ -32,15 +33,15 @@ _MOVED = {
         'method.paper.temporal_conv': 'method.paper.layers',
         'method.plain_loss': 'method.recipes.plain_loss',
         'method.random_shift': 'method.frames.random_shift',
-        'method.recipes.antialiasing_terms': 'method.recipes.extra_terms',
+        'method.recipes.antialiasing_terms': 'method.recipes.builtin',
         'method.recipes.backbone': 'method.recipes.backbone_network',
-        'method.recipes.bundled_t': 'method.paper.bundled_t',
+        'method.recipes.bundled_t': 'method.recipes.builtin',
         'method.recipes.choice': 'method.recipes.builtin',
-        'method.recipes.excess_penalty': 'method.recipes.extra_terms',
-        'method.recipes.grid_penalty': 'method.recipes.extra_terms',
+        'method.recipes.excess_penalty': 'method.recipes.builtin',
+        'method.recipes.grid_penalty': 'method.recipes.builtin',
         'method.recipes.random_shift': 'method.frames.random_shift',
-        'method.recipes.terms': 'method.recipes.extra_terms',
-        'method.recipes.texture_terms': 'method.recipes.extra_terms',
+        'method.recipes.terms': 'method.recipes.builtin',
+        'method.recipes.texture_terms': 'method.recipes.builtin',
         'method.scalar_loss': 'method.trainer_support.scalar_loss',
         'method.self_training_t': 'method.trainer_support.self_training_t',
         'method.temporal_conv': 'method.paper.layers',

@@ -8,7 +8,8 @@ import torch
 import torch.nn.functional as F
 from scipy.ndimage import gaussian_filter
 
-from dlvr_plugin.method.recipes.extra_terms import alias_penalty, coarse_error, grid_penalty, local_grid_penalty
+from dlvr_plugin.method.frames.antialiasing import alias_penalty, coarse_error, local_grid_penalty
+from dlvr_plugin.method.recipes.extra_terms import grid_penalty
 from tests.method.calls import assert_near, pair, seeded_loss
 
 terms = pytest.mark.parametrize('term', [coarse_error, local_grid_penalty, alias_penalty])

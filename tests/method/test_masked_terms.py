@@ -6,8 +6,8 @@ import torch
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
+from dlvr_plugin.method.frames.antialiasing import alias_penalty
 from dlvr_plugin.method.recipes.builtin import RECIPES
-from dlvr_plugin.method.recipes.extra_terms import alias_penalty
 
 TERMS = {term.function.__name__: term.function for recipe in RECIPES.values() for term in recipe.terms.values()}
 TARGET = torch.tensor(skimage.data.chelsea()[:64, 100:228]).permute(2, 0, 1)[None, None] / 255

@@ -48,11 +48,13 @@ class BlockMeanOnCpu(torch.autograd.Function):
 
     @staticmethod
     def forward(ctx: Any, frames: Tensor, size: int) -> Tensor:
+        """Pool the frames (B, C, H, W)."""
         ctx.size = size
         return F.avg_pool2d(frames, size)
 
     @staticmethod
     def backward(ctx: Any, gradient: Tensor) -> tuple[Tensor, None]:
+        """Spread the gradient evenly over each block."""
         gradient = (gradient / ctx.size**2).contiguous(memory_format=torch.channels_last)
         return F.interpolate(gradient, [side * ctx.size for side in gradient.shape[2:]]), None
 
@@ -62,11 +64,13 @@ class StemOnCpu(torch.autograd.Function):
 
     @staticmethod
     def forward(ctx: Any, frames: Tensor, weight: Tensor, bias: Tensor) -> Tensor:
+        """Convolve the frames (B, C, H, W)."""
         ctx.weight, ctx.size = weight, frames.shape[2:]
         return F.conv2d(frames.contiguous(memory_format=torch.channels_last), weight, bias, 2, 3)
 
     @staticmethod
     def backward(ctx: Any, gradient: Tensor) -> tuple[Tensor, None, None]:
+        """Return only the gradient of the frames."""
         kernel = F.pixel_unshuffle(F.pad(ctx.weight, (1, 0, 1, 0)), 2).to(gradient.dtype)
         pixels = F.pixel_shuffle(F.conv_transpose2d(gradient, kernel, padding=1), 2)
         return pixels[..., 2 : 2 + ctx.size[0], 2 : 2 + ctx.size[1]], None, None

@@ -56,6 +56,7 @@ class MaskedNorm:
         self._gain = mask / self._root.where(has_neighbors, self._root * _DAMPING)
 
     def __call__(self, features: Tensor, norm: nn.BatchNorm2d | nn.BatchNorm3d | nn.SyncBatchNorm) -> Tensor:
+        """Normalize features (B, C, H, W) with the scale and the bias of ``norm``."""
         centered = (features + (features * self._centering).sum((0, 2, 3), keepdim=True)) * self._gain
         return F.batch_norm(centered, None, None, norm.weight * self._root, norm.bias, True, eps=norm.eps) * self.mask
 

@@ -4,12 +4,11 @@ from dataclasses import replace
 from functools import partial
 from typing import Literal, NamedTuple
 
-from dlvr_plugin.method.paper.bundled_t import CLASSIFIER_CHANNELS, bundled_network
+from dlvr_plugin.method.frames.antialiasing import alias_penalty, coarse_error, local_grid_penalty
+from dlvr_plugin.method.paper.bundled_t import BUNDLED_T, narrowed
 from dlvr_plugin.method.paper.loss_network import LossNetT
 from dlvr_plugin.method.recipes.backbone_network import BackboneNetT
 from dlvr_plugin.method.recipes.extra_terms import (
-    alias_penalty,
-    coarse_error,
     coarse_scale,
     detail_contrast,
     excess_penalty,
@@ -17,7 +16,6 @@ from dlvr_plugin.method.recipes.extra_terms import (
     fidelity_scale,
     final_fidelity_scale,
     grid_penalty,
-    local_grid_penalty,
 )
 from dlvr_plugin.method.recipes.recipe import Recipe, Term
 from dlvr_plugin.method.recipes.texture_network import TextureNetT
@@ -26,10 +24,24 @@ MATCHING_SCALE = 50.0
 """The scale of the matching losses, chosen so that ``loss_weight=1`` pairs well with an L1 loss of weight 1."""
 RANDOM_T_CHANNELS = (32, 64, 128, 256)
 """The channel counts of the pointwise recipe's random T. They are half the paper's, and about three times faster."""
+CLASSIFIER_CHANNELS = 64
+"""The width of the classifier in the pointwise recipe. The paper's is four times as wide, and slower."""
 SETTINGS = {'fidelity_weight': 1.0, 'grid_weight': 10.0, 'grid_period': 4, 'alias_weight': 4.0, 'excess_weight': 0.0}
 FIDELITY = Term(function=fidelity_loss, weight='fidelity_weight', schedule=fidelity_scale)
 GRID = Term(function=grid_penalty, weight='grid_weight', arguments={'period': 'grid_period'})
 EXCESS = Term(function=excess_penalty, weight='excess_weight')
+
+
+def bundled_network() -> LossNetT:
+    """Return the bundled T with the classifier of the pointwise recipe. On the meta device, nothing is loaded."""
+    from dlvr_plugin.weights.checkpoint import read_weights  # slow to import, and rarely needed
+
+    net_t = LossNetT(num_feat_classifier=CLASSIFIER_CHANNELS)
+    if not next(net_t.parameters()).is_meta:
+        net_t.load_state_dict(narrowed(read_weights(BUNDLED_T), net_t))
+    return net_t
+
+
 POINTWISE = Recipe(
     name='pointwise',
     # This recipe also serves channels that are not colors, so its initial filters are not made gray.
