@@ -12,12 +12,14 @@ import io
 import lzma
 import pickle
 import tempfile
+from dataclasses import replace
 from pathlib import Path
 
 import torch
 
 import dlvr_plugin
 from dlvr_plugin import archs, losses
+from dlvr_plugin.method.recipes.builtin import RECIPES
 
 FOLDER = Path(__file__).resolve().parent / 'losses'
 NETWORK_T = {'num_feat': [2, 3, 4, 5], 'num_feat_classifier': 2}
@@ -55,6 +57,9 @@ def _modules(folder):
     for name in FROZEN:
         if hasattr(losses, name):
             yield name, None, getattr(losses, name)(path=str(path), network_t={'type': 'LossNetT', **NETWORK_T})
+    if 'train_t' in inspect.signature(losses.DiscriminativeSpaceLoss).parameters:
+        arguments = {'train_t': True, 'network_t': {'type': 'LossNetT', **NETWORK_T}}
+        yield 'DiscriminativeSpaceLoss', arguments, losses.DiscriminativeSpaceLoss(**arguments)
     for name in ('HuberLoss', 'AmplitudeLoss', 'AntialiasingLoss', 'WarpingLoss'):
         if hasattr(losses, name):
             yield name, {}, getattr(losses, name)()
@@ -67,6 +72,10 @@ def _modules(folder):
             values('LearnedPerceptualLoss', module)
             _shrink(module)
             yield 'LearnedPerceptualLoss', arguments, module
+    for recipe in RECIPES.values():  # the pickle of a custom recipe names its functions
+        module = losses.LearnedPerceptualLoss(recipe=replace(recipe, name='custom'))
+        _shrink(module)
+        yield 'LearnedPerceptualLoss', None, module
 
 
 def _saved(value):

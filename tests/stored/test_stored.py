@@ -27,7 +27,7 @@ from tests.stored.make import PLACE, answer_all
 
 HERE = Path(__file__).parent
 CLIP = [f'{index:08d}.png' for index in range(4)]
-RELEASES = tuple(f'0.{number}.0' for number in range(1, 12))
+RELEASES = tuple(f'0.{number}.0' for number in range(1, 13))
 
 
 @pytest.fixture(params=RELEASES)
@@ -99,7 +99,7 @@ def test_checkpoint_restores_and_interrupted_job_resumes_or_is_left_alone(releas
     assert cv2.imread(f'restored/{CLIP[0]}').any() != is_resumed
 
 
-@pytest.mark.parametrize('release', ['0.11.0'], indirect=True)
+@pytest.mark.parametrize('release', RELEASES[10:], indirect=True)
 @pytest.mark.parametrize('weights', ['phone', 'dlvr_plugin/inference/bundled/phone.safetensors'])
 def test_run_that_started_from_a_removed_model_resumes(release, weights):
     Path('run.yml').write_text(Path('run.yml').read_text().replace('zeros.pth', weights))
@@ -156,7 +156,7 @@ def test_former_path_of_a_bundled_model_still_names_it():
     assert is_model_name(former)
 
 
-@pytest.mark.parametrize('release', ['0.11.0'], indirect=True)
+@pytest.mark.parametrize('release', RELEASES[10:], indirect=True)
 def test_sweep_keeps_the_recipe_that_layers_has_selected(release):
     overrides = 'Ours: {}, New: {options: {train.perceptual_opt: {type: LearnedPerceptualLoss, layers: [1, 2]}}}'
     Path('sweep.yml').write_text(Path('sweep.yml').read_text().replace('Ours: {}', overrides))
