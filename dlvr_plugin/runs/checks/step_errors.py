@@ -57,13 +57,8 @@ from dlvr_plugin.runs.checks.option_values import check_types
 from dlvr_plugin.runs.checks.start_crops import NUM_FRAMES, read_short_sample
 from dlvr_plugin.runs.evaluation.measuring import OTHER_SHAPES
 from dlvr_plugin.runs.evaluation.own_loops import has_stock_loop
-from dlvr_plugin.runs.evaluation.validation import (
-    needs_own_folder,
-    outgrows_stock_loop,
-    repeat_start_warning,
-    validate_in_place_of,
-    warn_of_own_loop,
-)
+from dlvr_plugin.runs.evaluation.validation import repeat_start_warning, validate_in_place_of
+from dlvr_plugin.runs.evaluation.validation_hazards import needs_own_folder, outgrows_stock_loop, warn_of_own_loop
 from dlvr_plugin.weights.held_losses import learned_losses_of
 
 _LOOPS = {'clips': 'VideoRecurrentModel', 'windows': 'VideoBaseModel', 'images': 'SRModel'}

@@ -3,47 +3,38 @@
 Validation does not affect the training state.
 """
 
-import hashlib
 import inspect
 import math
 import os
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, nullcontext
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import cached_property, partial
-from itertools import groupby, islice, takewhile, tee
+from itertools import groupby, islice, tee
 from pathlib import Path
 from typing import Any
 
-import torch
 from basicsr.models.base_model import BaseModel
 from basicsr.utils.dist_util import get_dist_info
 from torch import nn
 from torch.utils.data import DataLoader
 
 from dlvr_plugin.archs import spec_of
-from dlvr_plugin.core.basicsr_api import from_basicsr, get_logger
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import DataError, StopRequested
-from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.random_state import random_states_kept
 from dlvr_plugin.core.workers import StopRequest, gather
 from dlvr_plugin.core.wrappers import Function
 from dlvr_plugin.data.clips.images import write_image
-from dlvr_plugin.data.clips.store_writer import stamp_files
 from dlvr_plugin.data.samples import (
-    flatten_strings,
     has_independent_frames,
-    is_normalized,
-    list_clips,
     list_frames,
-    list_inputs,
     name_outputs,
     name_sample,
 )
-from dlvr_plugin.options.locations import repeats_earlier_set
 from dlvr_plugin.options.run_options import ValidationOptions
 from dlvr_plugin.runs.evaluation.measuring import (
     ClipFrame,
@@ -58,108 +49,17 @@ from dlvr_plugin.runs.evaluation.own_loops import ValidationCall, has_stock_loop
 from dlvr_plugin.runs.evaluation.validation_frames import (
     RestoredFrame,
     ShortClips,
-    has_stock_frames,
     restore_frames,
     share_samples,
 )
+from dlvr_plugin.runs.evaluation.validation_hazards import needs_own_folder, warn_of_own_loop
 from dlvr_plugin.runs.evaluation.validation_results import ClipPictures, Values, log_results, metric_to_keep
+from dlvr_plugin.runs.evaluation.validation_reuse import SavedFrames, measure_once
 
-SavedFrames = dict[tuple[str, str], Path]
-"""The files that this process has written, by clip and frame name."""
-_RECORDS, _IMAGE_NAMES = 'dlvr_last_validations', 'dlvr_image_names'  # attributes of the model
 _NUM_THREADS = min(4, os.cpu_count() or 1)
 _LABEL = 'val.metrics.{metric}, {place}'
 _FEW_FRAMES = 2  # frames needed to check a whole-clip model: one evaluated frame and its predecessor
 _UPDATED = ('running_mean', 'running_var', 'num_batches_tracked', 'weight_u', 'weight_v')  # by batch and spectral norm
-
-
-# Reuses the last validation of a dataset while neither the generator nor the data has changed.
-# This happens while only the loss network T is trained, and at the end of BasicSR's loop, which validates twice.
-
-
-@dataclass(frozen=True)
-class _Record:
-    inputs: tuple[Any, ...]
-    iteration: int
-    values: Values
-    images: ClipPictures
-    saved: SavedFrames
-    stamp: str  # of the saved frames
-
-
-def measure_once(
-    model: Any,
-    dataset: Any,
-    iteration: int | str,
-    *,
-    save_img: bool,
-    measure: Callable[[], tuple[Values, ClipPictures, SavedFrames]],
-    path_of: Callable[[str, str], Path],
-) -> tuple[Values, ClipPictures]:
-    """Return the result of ``measure``, or the previous result for the same inputs. All processes must call this.
-
-    ``iteration`` is the run name in a test. With ``save_img``, ``measure`` saves the frames, and the previous frames
-    are copied if it is not called. ``path_of`` returns the file for a clip and a frame name at this iteration.
-    """
-    train, records = model.opt.get('train') or {}, vars(model).setdefault(_RECORDS, {})
-    may_repeat = isinstance(iteration, int) and model.opt['is_train']
-    if not may_repeat or int(train.get('init_t_iters') or 0) < int(iteration) != int(train.get('total_iter') or 0):
-        records.pop(id(dataset), None)
-        return measure()[:2]
-    inputs = dataset, save_img, repr(model.opt['val']), _hash_networks(model), _stamp_dataset(dataset)
-    last = records.get(id(dataset))
-    is_valid = last is not None and last.inputs == inputs and last.stamp == _stamp(last.saved.values())
-    if not all(gather(is_valid) if model.opt['dist'] else [is_valid]):
-        values, images, saved = measure()
-        records[id(dataset)] = _Record(inputs, int(iteration), values, images, saved, _stamp(saved.values()))
-        return values, images
-    get_logger().info(f'The generator has not changed since iteration {last.iteration}, so its validation is reused.')
-    for (clip, name), file in last.saved.items():
-        if (target := path_of(clip, name)) != file:
-            make_folder(target.parent)
-            write_atomic(target, file.read_bytes())
-    return last.values, last.images
-
-
-def _hash_networks(model: Any) -> object:
-    """Hash all networks that may take part in restoring, which includes the EMA and a custom model's own.
-
-    If that is not possible, the result differs from all others.
-    """
-    digest = hashlib.sha256()
-    for name, net in vars(model).items():
-        if isinstance(net, nn.Module) and name not in ('net_t', 'perceptual_loss') and not name.startswith('cri_'):
-            for value in filter(torch.is_tensor, net.state_dict().values()):
-                try:
-                    digest.update(value.detach().cpu().contiguous().reshape(-1).view(torch.uint8).numpy().data)
-                except (RuntimeError, TypeError, ValueError):  # a sparse, quantized or lazy tensor
-                    return object()
-    return digest.hexdigest()
-
-
-def _stamp(files: Iterable[str | Path]) -> str:
-    names = list(map(str, files))
-    return stamp_files(names, names)
-
-
-def _stamp_dataset(dataset: Any) -> object:
-    """Stamp the files of a dataset. A custom one may read other files, so its result differs from all others."""
-    if not is_known_code(dataset):
-        return object()
-    info: Mapping[str, Any] = getattr(dataset, 'data_info', None) or {}
-    listed = [path for clip in list_clips(dataset) for paths in clip.files.values() for path in paths]
-    # The frames of an LMDB or a video are not files.
-    return _stamp(listed if listed and all(map(os.path.exists, listed)) else _files_in_roots(dataset, info))
-
-
-def _files_in_roots(dataset: Any, info: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the files of a dataset without searching its whole root, of which it may use a small part."""
-    for root in flatten_strings([value for key, value in dataset.opt.items() if str(key).startswith('dataroot')]):
-        for path in (root, *(os.path.join(root, clip) for clip in dict.fromkeys(info.get('folder', ())))):
-            if os.path.isdir(path):
-                yield from sorted(os.path.join(path, name) for name in os.listdir(path) if name != 'lock.mdb')
-            elif os.path.exists(path):
-                yield path
 
 
 def validate(
@@ -227,44 +127,6 @@ def _validate(
                 images.log(tb_logger, current_iter)
     repeat_start_warning(model)
     return None
-
-
-def outgrows_stock_loop(model: BaseModel, dataset: Any) -> bool:
-    """Return True if BasicSR's own loop would score normalized images, or save several images under one name."""
-    return has_stock_loop(type(model)) and has_stock_frames(model) and _needs_care(model, dataset)
-
-
-def warn_of_own_loop(model: BaseModel, dataset: Any) -> None:
-    """Warn once per set if custom code validates a set that BasicSR's loop would get wrong."""
-    warned = vars(model).setdefault('_dlvr_warned_sets', set())
-    if _needs_care(model, dataset) and (name := dataset.opt.get('name')) not in warned:
-        warned.add(name)
-        problem, fix = 'images with the same name', 'gives them different names, or they replace each other'
-        if is_normalized(dataset):
-            problem, fix = 'mean and std', 'undoes them before it scores and saves the images'
-        get_logger().warning(f'{name} has {problem}. Check that the validation of {type(model).__name__} {fix}.')
-
-
-def _needs_care(model: BaseModel, dataset: Any) -> bool:
-    if not (paths := list_inputs(dataset)):
-        return False
-    has_folders = isinstance(model, from_basicsr('models.video_base_model', 'VideoBaseModel'))
-    is_recurrent = isinstance(model, from_basicsr('models.video_recurrent_model', 'VideoRecurrentModel'))
-    if is_recurrent or (
-        has_folders and 'vimeo' in str(dataset.opt.get('name')).lower()
-    ):  # these names include the folders
-        return False
-    clips = (clip if has_folders else '' for clip, _, _ in list_frames(dataset))
-    names = {(clip, Path(path).stem.lower()) for clip, path in zip(clips, paths, strict=True)}
-    return is_normalized(dataset) or bool((model.opt.get('val') or {}).get('save_img') and len(names) < len(paths))
-
-
-def needs_own_folder(model: BaseModel, dataset: Any) -> bool:
-    """Return True if a validation set's images would replace the images of an earlier set."""
-    name, sets = str(getattr(dataset, 'opt', {}).get('name')), vars(model).setdefault(_IMAGE_NAMES, {})
-    sets[name] = {each.lower() for (clip, _), each in name_outputs(dataset).items() if not clip}
-    is_shared = any(sets[name] & sets[other] for other in takewhile(name.__ne__, sets))
-    return is_shared or repeats_earlier_set(model.opt.get('datasets') or {}, name)
 
 
 def repeat_start_warning(model: BaseModel) -> None:
