@@ -10,7 +10,8 @@ from typing import Any
 
 from dlvr_plugin.core.program import RUN_RESOURCES
 from dlvr_plugin.core.wrappers import Function, name_arguments, wrap
-from dlvr_plugin.runs.checks.loss_use import LossSection, LossUse, find_loss_sections
+from dlvr_plugin.runs.checks.loss_sections import LossSection, find_loss_sections
+from dlvr_plugin.runs.checks.loss_use import LossUse
 from dlvr_plugin.runs.training.loss_log import log_learning_rates, loss_values
 
 _message_logger: Function = type(None)  # returns the script's MessageLogger while it exists

@@ -67,7 +67,7 @@ from dlvr_plugin.options.capabilities import Capabilities, capabilities_of, deci
 from dlvr_plugin.options.given_options import GivenOptions
 from dlvr_plugin.options.locations import find_existing_lmdbs, resolve_output_paths
 from dlvr_plugin.runs.checks.loss_inputs import fit_loss_inputs
-from dlvr_plugin.runs.checks.loss_use import find_loss_sections
+from dlvr_plugin.runs.checks.loss_sections import find_loss_sections
 from dlvr_plugin.runs.checks.script_checks import explaining_loss_options
 from dlvr_plugin.runs.checks.stages import (
     Pairs,

@@ -10,19 +10,14 @@ Forks that have another name or no registries also use this module, so it does n
 import inspect
 import itertools
 import json
-import re
-import textwrap
 import weakref
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
-from copy import deepcopy
-from dataclasses import dataclass
 from functools import partial
 from typing import Any, NamedTuple
 
 import torch.distributed as dist
-import yaml
-from torch import Tensor, nn
+from torch import nn
 from torch.jit import ScriptModule
 
 from dlvr_plugin.core.basicsr_api import get_logger
@@ -31,13 +26,13 @@ from dlvr_plugin.core.mistakes import is_allowed, with_opt_out
 from dlvr_plugin.core.versions import private
 from dlvr_plugin.core.workers import gather
 from dlvr_plugin.losses.combined_loss import CombinedLoss
-from dlvr_plugin.losses.loss_lookup import find_loss
-from dlvr_plugin.losses.targets import find_frame_keys
 from dlvr_plugin.method.trainer_support.calls import RECORDS
-from dlvr_plugin.options.yaml_reader import KeyPath, OptionsError, dotted, typed_sections, value_at
+from dlvr_plugin.options.yaml_reader import KeyPath, OptionsError, dotted, value_at
 from dlvr_plugin.runs.checks.conflicts.setup import Setup
+from dlvr_plugin.runs.checks.loss_advice import Call, advise, record_call
+from dlvr_plugin.runs.checks.loss_sections import LossSection, match_losses
 from dlvr_plugin.runs.checks.model_code import ModelCode
-from dlvr_plugin.weights.held_losses import LOSS_OPTIONS, log_recipes, modules_of
+from dlvr_plugin.weights.held_losses import log_recipes, modules_of
 
 PATIENCE = 3
 """The number of generator steps after which a loss that has not been called is reported."""
@@ -46,171 +41,6 @@ _CALL_T = "Add the result of self.cri_perceptual(output, gt) to the host model's
 _MAY_BE_LATE = 'Ignore this if the model delays it on purpose. A full run that never calls it ends with an error.'
 _VERDICTS = itertools.count()  # one process group may serve several runs
 _HAS_KWARGS = 'with_kwargs' in inspect.signature(nn.Module.register_forward_hook).parameters
-
-
-@dataclass(frozen=True)
-class LossSection:
-    """A section of an option file whose ``type`` names a loss class."""
-
-    key: KeyPath
-    options: Mapping[str, Any]
-    loss_class: type
-
-    @property
-    def is_of_plugin(self) -> bool:
-        """Whether the class is one of the plugin's losses, or a subclass."""
-        return any(each.__module__.startswith('dlvr_plugin.') for each in self.loss_class.__mro__)
-
-    @property
-    def is_off(self) -> bool:
-        """Whether the weight is 0, so that a model may skip the loss."""
-        return bool(self.options.get('loss_weight') == 0)
-
-    def contains(self, other: 'LossSection') -> bool:
-        """Return True if the other section is nested in this one."""
-        return other.key != self.key == other.key[: len(self.key)]
-
-    def __str__(self) -> str:
-        outer, *inner = (section['type'] for _, section in typed_sections(self.options))
-        return f'{dotted(self.key)} ({outer}{" of " * bool(inner)}{", ".join(inner)})'
-
-
-def find_loss_sections(opt: Mapping[str, Any]) -> list[LossSection]:
-    """Return copies of the training losses' sections, outer ones first. Some models empty them while they build."""
-    sections = typed_sections({key: value for key, value in opt.items() if key not in ('val', 'datasets')})
-    trained = {section['type'] for _, section in typed_sections({'train': opt.get('train')})}
-    found = (
-        (key, section, find_loss(section['type']))
-        for key, section in sections
-        # Any other top-level key may only hold the YAML anchor of a section in train.
-        if section['type'] not in trained or re.match(r'train\b|network|\w*_opt\b', dotted(key))
-    )
-    return [LossSection(key, deepcopy(section), loss) for key, section, loss in found if isinstance(loss, type)]
-
-
-def match_losses(sections: Sequence[LossSection], held: Mapping[str, nn.Module]) -> dict[KeyPath, nn.Module]:
-    """Return the object of each section that has one. ``held`` contains the model's modules by attribute path.
-
-    The class decides. If several sections or objects share a class, the most similar ones are paired.
-    """
-    matched: dict[KeyPath, nn.Module] = {}
-    sums = [each for each in sections if issubclass(each.loss_class, CombinedLoss)]
-    pairs = [
-        (section, path, loss)
-        for section in sections
-        if not any(each.contains(section) for each in sums)
-        for path, loss in held.items()
-        if isinstance(loss, section.loss_class)
-    ]
-    # Sums come first, so that their entries are not taken for the losses of other sections.
-    for section, _, loss in sorted(pairs, key=lambda pair: (pair[0] in sums, *_similarity(*pair)), reverse=True):
-        if section.key not in matched and not any(loss is each for each in matched.values()):
-            _assign(matched, section.key, loss)
-    return matched
-
-
-def _assign(matched: dict[KeyPath, nn.Module], key: KeyPath, loss: nn.Module) -> None:
-    matched[key] = loss
-    for index, entry in enumerate(loss.losses if isinstance(loss, CombinedLoss) else ()):
-        _assign(matched, (*key, 'losses', index), entry)
-
-
-def _similarity(section: LossSection, path: str, loss: nn.Module) -> tuple[int, ...]:
-    """Rank a pair by the exact class, BasicSR's attribute names, the stored arguments, and similar names."""
-    stored = [(vars(loss).get(name), value) for name, value in section.options.items()]
-    agreement = sum(1 if own == given else -1 for own, given in stored if isinstance(own, (int, float, str)))
-    usual = LOSS_OPTIONS.get(path.partition('.')[0])
-    words = [str(part).removesuffix('_opt') for part in section.key[1:]]
-    shared = (len(each) for each in re.split(r'[._]', path) if any(each in word or word in each for word in words))
-    is_usual = 0 if usual is None else 1 if section.key == ('train', usual) else -1
-    return type(loss) is section.loss_class, is_usual, agreement, max(shared, default=0)
-
-
-class Call(NamedTuple):
-    """A call in which a loss has compared frames that have a gradient with a target, and has returned scalars."""
-
-    shape: tuple[int, ...]
-    num_args: int
-    keywords: tuple[str, ...]
-
-
-def record_call(calls: dict[int, Call | None], loss: Any, args: tuple[Any, ...], *rest: Any) -> None:
-    """A forward hook that stores a ``Call``, or None for any other call, such as that of a GAN loss."""
-    kwargs, result = rest if len(rest) == 2 else ({}, *rest)  # PyTorch 1.13 does not pass the keyword arguments
-    given = {**dict(enumerate(args)), **kwargs}
-    frames = [given[key] for key in find_frame_keys(given) if given[key].dim() in (4, 5)]
-    if len(frames) == 2 and frames[0].requires_grad and _fits_sum(result):
-        calls[id(loss)] = Call(tuple(frames[0].shape), len(args), tuple(kwargs))
-    elif id(loss) not in calls:
-        calls[id(loss)] = None
-
-
-def _fits_sum(result: Any) -> bool:
-    """Return True for a scalar or a pair of scalars, in whose place the model can use a ``CombinedLoss``'s result."""
-    values = result if isinstance(result, (tuple, list)) and len(result) == 2 else (result,)
-    return all(each is None or (isinstance(each, Tensor) and each.numel() == 1) for each in values)
-
-
-def advise(
-    unused: Sequence[LossSection], used: Sequence[tuple[LossSection, Call]], required: Sequence[KeyPath] = ()
-) -> str:
-    """Return a sentence and the YAML that adds the unused losses to a loss that the model calls.
-
-    Args:
-        unused: The sections of the losses that were not called.
-        used: The other sections, each with its last call.
-        required: The keys among ``unused`` without which the model may fail to start.
-    """
-    hosts = [(section, call) for section, call in used if _can_host(section, call, unused)]
-    if not hosts:
-        return (
-            'The model calls no other loss from the option file in a way that lets a CombinedLoss add it there. Change '
-            "the model's training step to add loss(output, gt) to its total loss. See docs/mix.md."
-        )
-    # Losses on flows, features or downscaled frames get smaller tensors than the loss on the restored frames.
-    host, _ = max(hosts, key=lambda each: (each[0].key == ('train', 'pixel_opt'), each[1].shape[-2:]))
-    is_plain_sum = host.loss_class is CombinedLoss and host.options.keys() == {'type', 'losses'}
-    entries = [*(host.options['losses'] if is_plain_sum else [host.options]), *(each.options for each in unused)]
-    values: dict[KeyPath, Any] = {host.key: {'type': 'CombinedLoss', 'losses': entries}}
-    values |= {each.key: {'type': 'L1Loss'} if each.key in required else None for each in unused}
-    changes: dict[str, Any] = {}
-    steps = []
-    for key, value in values.items():
-        if all(isinstance(part, str) for part in key):
-            _set(changes, key, value)
-        elif key == host.key:  # YAML cannot set one entry of a list
-            steps.append(f'replace {dotted(key)} with {_as_yaml(value, is_one_line=True)}')
-        else:
-            steps.append(f'remove {dotted(key)}')
-    if changes:
-        note = ' (L1Loss only fills an option that the model may require)' * bool(required)
-        steps.append(f'replace these options{note}:\n{textwrap.indent(_as_yaml(changes), "  ")}')
-    return f'The model does call {dotted(host.key)}. To add the loss there, {", and ".join(steps)}{"." * (not changes)}'
-
-
-def _as_yaml(options: Any, *, is_one_line: bool = False) -> str:
-    plain = json.loads(json.dumps(options, default=str))  # BasicSR's sections are ordered dicts
-    text = yaml.safe_dump(plain, sort_keys=False, default_flow_style=is_one_line or None, width=1000)
-    return text.replace(': null\n', ': ~\n').rstrip()
-
-
-def _can_host(section: LossSection, call: Call, unused: Sequence[LossSection]) -> bool:
-    """Return True if the unused losses accept the arguments of the call, which a ``CombinedLoss`` passes on."""
-    if call.shape[-3] not in (1, 3) or any(map(section.contains, unused)):
-        return False
-    try:
-        for _, each in typed_sections([each.options for each in unused]):  # also the entries of a sum
-            if forward := getattr(find_loss(each['type']), 'forward', None):
-                inspect.signature(forward).bind('self', *range(call.num_args), **dict.fromkeys(call.keywords))
-    except TypeError:
-        return False
-    return True
-
-
-def _set(options: dict[Any, Any], key: KeyPath, value: Mapping[str, Any] | None) -> None:
-    for part in key[:-1]:
-        options = options.setdefault(part, {})
-    options[key[-1]] = value
 
 
 class _Unused(NamedTuple):

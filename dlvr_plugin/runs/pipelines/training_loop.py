@@ -20,7 +20,7 @@ from dlvr_plugin.options.error_context import naming_sections
 from dlvr_plugin.options.given_options import GivenOptions
 from dlvr_plugin.options.run_options import RunOptions
 from dlvr_plugin.runs.checks.loss_inputs import fit_loss_inputs
-from dlvr_plugin.runs.checks.loss_use import find_loss_sections
+from dlvr_plugin.runs.checks.loss_sections import find_loss_sections
 from dlvr_plugin.runs.checks.stages import LossUse, Pairs, check_start
 from dlvr_plugin.runs.checks.trial_step import take_first_step
 from dlvr_plugin.runs.evaluation.measuring import load_metrics
