@@ -37,6 +37,7 @@ def inputs(name):
 
 def values(name, module):
     """Return the results of two calls. A loss that learns takes a step between them."""
+    torch.manual_seed(0)  # for the random shift of a frozen T
     if name == 'LossNetT':
         return [each.detach().square().mean().item() for each in module.extract(inputs(name)[1])]
     results = [module(*inputs(name)) for _ in range(2)]
