@@ -19,6 +19,7 @@ from dlvr_plugin.cli.arguments import (
     read_video_flags,
     reject_unused,
 )
+from dlvr_plugin.cli.evaluate_sets import split_by_set
 from dlvr_plugin.core.choices import Match, MissingPolicy, WeightedNetwork
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.files import append_line
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
     from dlvr_plugin.data.clips.clip_reader import ClipReader
     from dlvr_plugin.metrics.spec import MetricNetwork, MetricSpec
     from dlvr_plugin.tools.scoring.compared_clips import ComparedClips
+    from dlvr_plugin.tools.scoring.evaluation_file import Evaluation
 
 _JOURNAL = '.measured.jsonl'
 _DEFAULT_METRICS = ('psnr', 'ssim', 'tof')  # if ground truth is available
@@ -54,6 +56,14 @@ def add_parser(commands: Any) -> None:
         'saved, and running the same command again resumes an interrupted evaluation.',
     )
     parser.add_argument('--gt', type=input_path, metavar='DIR', help='ground-truth clips')
+    parser.add_argument(
+        '--sets',
+        nargs='+',
+        metavar='NAME=DIR',
+        help='several test sets instead of --gt, each given as a name and its ground truth; the paths of --results and '
+        '--input must then have a subfolder per set, or contain {set}',
+    )
+    parser.set_defaults(needs_inputs=lambda args: not args.sets)  # those paths are checked per set
     parser.add_argument(
         '--input',
         type=input_path,
@@ -82,8 +92,8 @@ def add_parser(commands: Any) -> None:
         '--metrics',
         nargs='+',
         metavar='METRIC',
-        help=f'metrics to compute, which --help lists (default: {" ".join(_DEFAULT_METRICS)}, or all no-reference '
-        'metrics without --gt; temporal metrics are omitted for single images)',
+        help=f'metrics to compute, which --help lists (default: {" ".join(_DEFAULT_METRICS)}, or without --gt, all '
+        'no-reference metrics except mosaic; temporal metrics are omitted for single images)',
     )
     parser.add_argument(
         '--missing',
@@ -145,6 +155,28 @@ def _add_protocol(group: Any) -> None:
 
 def run(args: argparse.Namespace) -> None:
     """Run the evaluation, print the results table and write the output files."""
+    from dlvr_plugin.tools.report.evaluation_tables import check_summary, format_summary, write_summary
+
+    check_least(args, 1, 'jobs')
+    if not args.sets:
+        _evaluate(args)
+        return
+    sets, evaluations = dict(split_by_set(args)), {}
+    if args.out:
+        check_summary(args.out)
+    for name, of_set in sets.items():
+        sys.stdout.write(f'{name}:\n')
+        evaluations[name] = _evaluate(of_set)
+        sys.stdout.write('\n')
+    sys.stdout.write(format_summary(evaluations, 'terminal' if sys.stdout.isatty() else 'text'))
+    sys.stdout.flush()
+    if args.out:
+        write_summary(args.out, evaluations)
+        LOG.info(f'Wrote sets.csv, sets.md and sets.tex to {args.out}.')
+
+
+def _evaluate(args: argparse.Namespace) -> 'Evaluation':
+    """Evaluate one set, and print and write its tables."""
     import torch
 
     from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_inside
@@ -157,7 +189,6 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.tools.scoring.evaluation_file import BICUBIC
     from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
 
-    check_least(args, 1, 'jobs')
     device = choose_device(args.device, '--device')
     given = {each.name: value for each in fields(Protocol) if (value := getattr(args, each.name)) is not None}
     protocol = Protocol(**with_regions(given))
@@ -205,6 +236,7 @@ def run(args: argparse.Namespace) -> None:
             LOG.info(f'Wrote metrics.json, metrics.csv, table.md and table.tex to {args.out}.')
             if shows_next_steps():
                 LOG.info(f'Next: {format_command("dlvr", "report", args.out)}')
+    return evaluation
 
 
 def _open_clips(
@@ -235,7 +267,10 @@ def _open_clips(
 def _default_metrics(args: argparse.Namespace) -> list[str]:
     from dlvr_plugin.metrics.spec import metrics_without_truth
 
-    return list(_DEFAULT_METRICS) if args.gt else metrics_without_truth(has_input=args.input is not None)
+    if args.gt:
+        return list(_DEFAULT_METRICS)
+    # The mosaic applies only to some scales.
+    return [name for name in metrics_without_truth(has_input=args.input is not None) if name != 'mosaic']
 
 
 def _reject_ignored_flags(args: argparse.Namespace, protocol: Protocol) -> None:

@@ -29,6 +29,7 @@ from dlvr_plugin.metrics.niqe import niqe
 from dlvr_plugin.metrics.sharpness import sharpness
 from dlvr_plugin.metrics.consistency import consistency
 from dlvr_plugin.metrics.grid import grid
+from dlvr_plugin.metrics.mosaic import mosaic
 
 # isort: on
 from dlvr_plugin.metrics.spec import METRICS, MetricContext, MetricSpec, register
@@ -42,6 +43,7 @@ __all__ = [
     'flicker',
     'grid',
     'lpips',
+    'mosaic',
     'niqe',
     'psnr',
     'register',

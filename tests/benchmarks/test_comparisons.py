@@ -61,14 +61,6 @@ def test_overshoot_measures_sharpening_and_ignores_new_detail():
     assert np.isnan(artifacts.overshoot(reference, image(0 * fine)))
 
 
-def test_phase_variation_finds_the_pixel_grid_of_the_input():
-    noise = np.random.default_rng(0).integers(0, 256, (256, 256, 3), np.uint8)
-    assert artifacts.phase_variation([noise], 4) < 2
-    # In blocks of 4x4 pixels, two phases have all the energy, so the deviation equals the mean.
-    assert artifacts.phase_variation([noise.repeat(4, 0).repeat(4, 1)], 4) == pytest.approx(100, abs=0.1)
-    assert np.isnan(artifacts.phase_variation([np.zeros_like(noise)], 4))
-
-
 def test_training_time_ignores_a_slow_phase(tmp_path):
     line = '[run] epoch: 0, iter:   1,000, lr: 4e-04 | l_pix: 0.02 | {} s/iter (data 0.060), 5.4 samples/s, 0:10 left\n'
     (tmp_path / 'train_run_1.log').write_text(line.format(0.5) + line.format(9.0))

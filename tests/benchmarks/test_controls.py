@@ -5,6 +5,7 @@ import numpy as np
 import pytest
 
 from dlvr_plugin.data.preparation.build import write_clip
+from dlvr_plugin.metrics import mosaic
 from tests.benchmarks.scripts import import_script
 
 artifacts, blending = map(import_script, ('artifacts', 'blending'))
@@ -27,7 +28,7 @@ def test_aliasing_counts_the_mirrored_copies():
 
 def test_aliasing_detects_a_pattern_that_the_mosaic_misses():
     blocks = [image_of(np.kron(noise(128), np.ones((2, 2))))]  # each second difference contains one step
-    assert artifacts.phase_variation(blocks, 4) < 2
+    assert mosaic(blocks)[0] < 2
     assert artifacts.aliasing(blocks, 4) > 0.3
 
 

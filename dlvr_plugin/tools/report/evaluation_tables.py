@@ -129,6 +129,51 @@ def write_evaluation(folder: Path, evaluation: Evaluation) -> None:
     write_outputs(contents, keep_aside=_is_unlisted(folder))
 
 
+def format_summary(sets: Mapping[str, Evaluation], style: Style) -> str:
+    """Format the means of the same methods on several sets as one table, with a column per set and metric."""
+    tables = {
+        name: _means(each, 'Method', {method: entry['mean'] for method, entry in each['methods'].items()})
+        for name, each in sets.items()
+    }
+    headers = [f'{name} {heading}' for name, table in tables.items() for heading in table.headers[1:]]
+    by_method = zip(*(table.rows for table in tables.values()), strict=True)
+    rows = [[parts[0][0], *(cell for part in parts for cell in part[1:])] for parts in by_method]
+    notes = [
+        f'{name}: {note}'
+        for name, each in sets.items()
+        for note in (*describe_infinite(each), format_protocol(each['protocol']))
+    ]
+    return render([Table(['Method', *headers], rows)], notes, style)
+
+
+def _format_summary_csv(sets: Mapping[str, Evaluation]) -> str:
+    metrics = list(dict.fromkeys(metric for each in sets.values() for metric in each['metrics']))
+    rows = [
+        [name, method, *(entry['mean'].get(metric) for metric in metrics)]
+        for name, each in sets.items()
+        for method, entry in each['methods'].items()
+    ]
+    return format_csv_rows([['set', 'method', *metrics], *rows])
+
+
+_SUMMARY_FORMATS: dict[str, Callable[[Mapping[str, Evaluation]], str]] = {
+    'sets.csv': _format_summary_csv,
+    'sets.md': partial(format_summary, style='markdown'),
+    'sets.tex': partial(format_summary, style='latex'),
+}
+
+
+def check_summary(folder: Path) -> None:
+    """Raise FileExistsError if ``write_summary`` would overwrite a user's file or a modified output."""
+    for name in _SUMMARY_FORMATS:
+        check_output(folder / name)
+
+
+def write_summary(folder: Path, sets: Mapping[str, Evaluation]) -> None:
+    """Write the table over several sets to ``folder``. See ``write_evaluation`` for the exceptions."""
+    write_outputs({folder / name: form(sets).encode() for name, form in _SUMMARY_FORMATS.items()})
+
+
 def _is_unlisted(folder: Path) -> bool:
     """Return True for an evaluation whose files no manifest lists. They may have been edited, so they are kept."""
     try:

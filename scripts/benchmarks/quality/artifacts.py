@@ -40,27 +40,11 @@ def overshoot(image: np.ndarray, reference: np.ndarray) -> float:
     return float(np.vdot(base, found).real / energy) if (energy := np.vdot(base, base).real) > 1e-3 else float('nan')
 
 
-def phase_variation(images: Iterable[np.ndarray], scale: int) -> float:
-    """Return how visible the input's pixel grid is in BGR uint8 images, in percent. It needs no ground truth.
-
-    The tables call this value Mosaic.
-
-    The energy of second differences is averaged for each of the ``scale`` sub-pixel phases, along rows and along
-    columns. The result is the standard deviation over the phases, relative to their mean, or NaN for flat images.
-    """
-    energies = []
-    for gray in map(_gray, images):
-        squares = (np.diff(each, 2) ** 2 for each in (gray, gray.T))
-        energies.append([[each[:, phase::scale].mean() for phase in range(scale)] for each in squares])
-    energy = np.mean(energies, axis=0)
-    return float(100 * np.mean(energy.std(1) / energy.mean(1))) if energy.mean(1).all() else float('nan')
-
-
 def aliasing(images: Iterable[np.ndarray], scale: int) -> float:
     """Return how much of the detail in BGR uint8 images is a mirrored copy of other frequencies, from 0 to 1.
 
     This is the RMS correlation between frequencies that the input's pixel grid confuses. Such detail does not move with
-    the scene. A generator can have a low ``phase_variation`` and still draw it. Few or small images raise the result,
+    the scene. A generator can have a low mosaic score and still draw it. Few or small images raise the result,
     so compare it with the starting model's.
     """
     step, sums = 4, 0

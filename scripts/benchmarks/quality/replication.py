@@ -22,14 +22,14 @@ from pathlib import Path
 
 import numpy as np
 import yaml
-from artifacts import color_scores, phase_variation
+from artifacts import color_scores
 from cache_basicvsr import cache_clips
 from flags import positive
 from replication_tables import absolute_table, study_table
 from sheets import SIZE, contact_sheet, grid_corners
 from tables import Row, csv_bytes
 from tasks import TRUTH
-from whole_clips import SETS, TASK, fetch_clips, parse_flags
+from whole_clips import SETS, fetch_clips, parse_flags
 
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import InvalidValueError
@@ -38,7 +38,7 @@ from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.data.clips.images import image_bytes
-from dlvr_plugin.metrics import METRICS
+from dlvr_plugin.metrics import METRICS, mosaic
 from dlvr_plugin.metrics.dists import DistsDistance
 from dlvr_plugin.tools.sweep.results import SweepResults, read_results, result_of
 from dlvr_plugin.tools.sweep.run_state import dataset_options, results_folder
@@ -101,7 +101,7 @@ def artifact_scores(frames: np.ndarray, truth: np.ndarray, dists: DistsDistance)
     middle = len(frames) // 2
     return {
         'dists': dists.distance(dists.maps(frames[middle]), dists.maps(truth[middle])),
-        'mosaic': phase_variation(frames, TASK.scale),
+        'mosaic': mosaic(frames)[0],
         **color_scores(frames, truth),
     }
 

@@ -1,7 +1,6 @@
 """Computes the columns of the benchmark's tables with the code of ``dlvr evaluate``, which caches them by content.
 
-artifacts.py defines the columns Mosaic (``phase_variation``), Aliasing and Contrast, and dino.py the DINOv2 distance.
-Grid is the metric of ``dlvr evaluate``, and detects fixed patterns that the first two miss. Minutes is the number of
+artifacts.py defines the columns Aliasing and Contrast, and dino.py the DINOv2 distance. Minutes is the number of
 iterations times the lowest decile of the step times. In the stored results, it is for one AMD EPYC core.
 """
 
@@ -9,11 +8,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 import numpy as np
-from artifacts import aliasing, coarse_contrast, phase_variation
+from artifacts import aliasing, coarse_contrast
 from dino import DINO
 
 from dlvr_plugin.data.clips.clip_reader import ClipReader
-from dlvr_plugin.metrics import METRICS
+from dlvr_plugin.metrics import METRICS, mosaic
 from dlvr_plugin.metrics.spec import MetricNetwork
 from dlvr_plugin.runs.evaluation.protocol import Protocol
 from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
@@ -55,7 +54,7 @@ def score_set(
                 for metric in metrics:
                     found[name].setdefault(metric, []).extend(each['mean'][metric] for each in method['clips'].values())
     for name, reader in results.items():
-        found[name]['mosaic'] = [phase_variation(_frames(reader), _GRID)]
+        found[name]['mosaic'] = mosaic(_frames(reader))[:1]
         found[name]['aliasing'] = [aliasing(_frames(reader), _GRID)]
         found[name]['contrast'] = list(map(coarse_contrast, _frames(reader), _frames(truth)))
     return [{metric: float(np.mean(values)) for metric, values in found[folder.name].items()} for folder in restored]

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import numpy as np
 import yaml
-from artifacts import color_scores, phase_variation
+from artifacts import color_scores
 from clean_photos import HOST
 from clip_sets import hash_images, prepare_set
 from comparison import Comparison, folders_of
@@ -32,6 +32,7 @@ from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.system import has_usable_gpu
 from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.data.preparation.build import write_clip
+from dlvr_plugin.metrics import mosaic
 from dlvr_plugin.runs.evaluation.protocol import Protocol
 from dlvr_plugin.runs.inference.strategies import ScenePart
 from dlvr_plugin.tools.engine.engine import Engine, EngineOptions, to_image
@@ -84,7 +85,7 @@ class WholeClips(Comparison):
             for model, folder, by_clip in zip(models, folders, self.metrics(name, gt, folders), strict=True):
                 for clip, scores in by_clip.items():
                     frames, truth = (list(ClipReader(each).read_frames(clip)) for each in (folder, gt))
-                    artifacts = {'mosaic': phase_variation(frames, TASK.scale), **color_scores(frames, truth)}
+                    artifacts = {'mosaic': mosaic(frames)[0], **color_scores(frames, truth)}
                     rows.append({'set': name, 'method': model.method, 'seed': model.seed, 'clip': clip})
                     rows[-1] |= scores | artifacts
         return rows
