@@ -67,6 +67,28 @@ jobs:
           source scripts/setup_env.sh
           OMP_NUM_THREADS=1 "$PYTHON" -m pytest -q --numprocesses 2 --dist loadfile
 
+  # The oldest versions that docs/basicsr.md promises for forks.
+  oldest-fork:
+    if: github.event_name != 'schedule'
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/setup-python@v6
+        with:
+          python-version: '3.10'
+      - name: Set up an old BasicSR
+        run: |
+          pip install torch==1.13.1 torchvision==0.14.1 'numpy<2' 'opencv-python-headless<4.10' 'scikit-image<0.23' \
+            'setuptools<70' wheel cython addict future lmdb pyyaml tqdm
+          pip install --no-deps --no-build-isolation basicsr==1.3.3
+      - name: Install the plugin as the docs describe, and train
+        run: |
+          pip install --no-deps -e .
+          pip install safetensors filelock
+          dlvr register
+          python scripts/check_minimal_install.py
+
   other-systems:
     if: github.event_name != 'schedule'
     runs-on: ${{ matrix.os }}
