@@ -32,6 +32,7 @@ nav:
       - paper_experiments.md
       - own_code.md
       - extend.md
+      - basicsr.md
       - other_trainers.md
   - The method:
       - how_it_works.md
@@ -46,9 +47,12 @@ nav:
       - sweeps.md
       - survey.md
   - Reference:
+      - training_reference.md
+      - validation.md
+      - loss_reference.md
       - resume.md
       - clusters.md
-      - basicsr.md
+      - patches.md
       - files.md
       - cli.md
       - options.md

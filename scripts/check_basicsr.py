@@ -1,6 +1,6 @@
 """Report which of the functions that the plugin patches or relies on differ in a checkout of BasicSR.
 
-The plugin leaves such a function as it is. docs/basicsr.md lists the fixes that a fork then misses. The checkout is
+The plugin leaves such a function as it is. docs/patches.md lists the fixes that a fork then misses. The checkout is
 only read, not imported. The exit code is 1 if a function differs or is missing.
 """
 

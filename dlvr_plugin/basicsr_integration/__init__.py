@@ -1,4 +1,4 @@
-"""Everything that changes or adapts BasicSR. ``docs/basicsr.md`` lists the patches.
+"""Everything that changes or adapts BasicSR. ``docs/patches.md`` lists the patches.
 
 - ``import_hook`` and ``hook_files``: loading the plugin when a program imports BasicSR.
 - ``registration``: adding the plugin's classes to BasicSR's registries.

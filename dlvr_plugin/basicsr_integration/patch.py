@@ -103,5 +103,5 @@ def log_skipped() -> None:
         RUN_RESOURCES.callback(_is_logged.update, dict.fromkeys(names, False))
         logging.getLogger('basicsr').warning(  # the first call of get_root_logger must be left to the program
             f'dlvr_plugin: not patched, because they differ from BasicSR 1.4.2: {", ".join(names)}. See '
-            'docs/basicsr.md for the effects.'
+            'docs/patches.md for the effects.'
         )

@@ -85,7 +85,7 @@ def _report_missing_patches(record: logging.LogRecord) -> bool:
         'guard against NaN, exact resuming, temporal metrics, model names or raw LMDB records in the datasets of '
         "BasicSR. The T of LearnedPerceptualLoss is not saved. The plugin's options for the loop and the validation, "
         'such as train.freeze_g, train.amp and val.skip_frames, are ignored, and no setting is derived automatically. '
-        'See docs/basicsr.md.'
+        'See docs/patches.md.'
     )
     return True
 

@@ -59,7 +59,7 @@ class Capabilities:
         for key in self.left_to_fork:
             get_logger().warning(f'dlvr_plugin: {key} is left to the script or the model, whose code reads this key.')
         for name in sorted(each.__name__ for each in self.own_validation):
-            get_logger().info(f'dlvr_plugin: {name} has its own validation loop. See docs/basicsr.md for its limits.')
+            get_logger().info(f'dlvr_plugin: {name} has its own validation loop. See docs/patches.md for its limits.')
         if not self.has_safeguards:
             get_logger().warning(
                 'dlvr_plugin: the training loop differs from BasicSR 1.4.2, so it keeps its own data order, and gets '

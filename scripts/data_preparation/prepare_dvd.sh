@@ -19,4 +19,4 @@ pair "$root/test/GT" "$root/test/input" --clips "${test_scenes[@]}" "$@"
 if [ -d "$root/qualitative_datasets" ]; then
   dlvr data prepare "$root/qualitative_datasets" "$root/qualitative/input" --subfolder input "$@"
 fi
-echo 'Next, train with an option file for DVD in options/train. See docs/train.md.' >&2
+echo 'Next, train with an option file for DVD in options/train. See docs/paper_experiments.md.' >&2

@@ -1,4 +1,4 @@
-"""Removes from two outcomes what docs/basicsr.md lists under "Differences from unpatched BasicSR".
+"""Removes from two outcomes what docs/patches.md lists under "Differences from unpatched BasicSR".
 
 The data order and fused Adam need no rule, because user_cases.py makes the weights independent of them.
 """

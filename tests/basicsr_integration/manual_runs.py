@@ -52,7 +52,13 @@ def prepare(parent, side):
     write_published_layouts(root / 'datasets', side)
     for name in ('dlvr_plugin', 'options', 'scripts'):
         (root / name).symlink_to(REPOSITORY / name)
-    pages = ('docs/train.md', 'docs/tutorial.md', 'options/README.md')
+    pages = (
+        'docs/train.md',
+        'docs/training_reference.md',
+        'docs/paper_experiments.md',
+        'docs/tutorial.md',
+        'options/README.md',
+    )
     with pytest.MonkeyPatch.context() as patch:
         patch.chdir(root)
         patch.setenv('PATH', str(Path(sys.executable).parent), prepend=os.pathsep)

@@ -198,7 +198,7 @@ def test_model_that_cannot_be_a_host_gets_the_reason_and_the_loss_entry(monkeypa
 
 
 def test_documented_commands_train_a_t_and_reuse_it_frozen(entry_point, clip_root, tmp_path, host_log):
-    guide = (Path(__file__).parents[2] / 'docs/mix.md').read_text(encoding='utf-8').partition('### Train your own T')[2]
+    guide = (Path(__file__).parents[2] / 'docs/extend.md').read_text('utf-8').partition('## Train your own T')[2]
     commands = re.findall(r'--force_yml (.*)', guide.replace('\\\n', '').replace('800', '3'))[:2]
     opt = stock_options(clip_root, 'EDVRModel', 'perceptual_opt')
     opt['datasets']['train']['gt_frames'] = 'all'

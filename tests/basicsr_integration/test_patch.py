@@ -70,7 +70,7 @@ def test_modified_function_is_skipped_and_logged_once_per_run(host_log, monkeypa
 
 
 def test_docs_list_every_patch():
-    page = (REPOSITORY / 'docs/basicsr.md').read_text(encoding='utf-8')
+    page = (REPOSITORY / 'docs/patches.md').read_text(encoding='utf-8')
     rows = dict(re.findall(r'^\| `((?:patches|scripts)\.\w+)` \|(.*)$', page, re.MULTILINE))
     modules = (REPOSITORY / 'dlvr_plugin/basicsr_integration').glob('*/[a-z]*.py')
     assert rows.keys() == {f'{path.parent.name}.{path.stem}' for path in modules} - {'scripts.plugin_options'}

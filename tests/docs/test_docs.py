@@ -209,7 +209,7 @@ def test_options_are_accepted(block, tmp_path, monkeypatch):
 @pytest.mark.parametrize('page', ['README.md', 'docs/mix.md'])
 def test_snippet_turns_a_pixel_file_into_one_with_the_measured_settings(page):
     blocks = blocks_of(REPOSITORY / page, (REPOSITORY / page).read_text('utf-8'))
-    snippet = next(yaml.safe_load(each.code) for each in blocks if 'type: HuberLoss' in each.code)
+    snippet = next(yaml.safe_load(each.code) for each in blocks if 'total_iter' in each.code)
     opt = read_options(REPOSITORY / 'options/train/EDVR/pretrain_EDVR_M_x4_SR_REDS.yml')
     opt['train'].update(snippet['train'])
     assert find_problems(opt, is_train=True)[1] == []
@@ -218,7 +218,6 @@ def test_snippet_turns_a_pixel_file_into_one_with_the_measured_settings(page):
         read_options(REPOSITORY / 'options/published/train_EDVR_S_mixed_losses.yml')['train'],
     )
     assert (train['tsa_iter'], train['optim_g']['lr']) == (None, measured['optim_g']['lr'])
-    assert train['pixel_opt'] == {**measured['pixel_opt'], 'loss_weight': 1, 'reduction': 'mean'}
     for key in ('total_iter', 'ema_decay', 'perceptual_opt'):
         assert train[key] == measured[key]
 

@@ -88,7 +88,7 @@ def tiny(clip_root, tmp_path):
 @pytest.mark.parametrize('file', [LEARNED, PAPER], ids=['learned', 'paper'])
 @pytest.mark.parametrize(('gpus', 'ranks'), [(1, 0), (2, 0), (2, 2)], ids=['one', 'DataParallel', 'ranks'])
 def test_training_and_test_use_every_gpu(on, tmp_path_factory, tmp_path, file, gpus, ranks):
-    assert file in (REPOSITORY / 'docs/train.md').read_text('utf-8')
+    assert file in (REPOSITORY / 'docs' / ('train.md' if file == PAPER else 'learned_loss.md')).read_text('utf-8')
     for name in ('datasets', 'options', 'alexnet.pth'):
         (tmp_path / name).symlink_to(prepare(tmp_path_factory.getbasetemp(), SIDE) / name)
     opt, python = read_options(REPOSITORY / file), partial(on, gpus, ranks=ranks)

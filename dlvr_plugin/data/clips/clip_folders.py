@@ -25,8 +25,9 @@ _SHARP = 'sharp', 'gt'  # common name prefixes of ground-truth folders
 _INSIDE_TOKEN = re.compile(r'\d\d|[^\W\d_]{2}')  # two digits or two letters, so that frame1 does not match frame10
 _SYSTEM_FOLDERS = ('$RECYCLE.BIN', '@eaDir', 'lost+found', 'System Volume Information')  # hidden by file managers
 _PREPARATION_PAGES = {
-    **dict.fromkeys(('REDS', 'REDS4', 'DVD'), 'docs/train.md'),
-    'DF2K': 'docs/train.md',
+    **dict.fromkeys(('REDS', 'REDS4'), 'docs/train.md'),
+    'DVD': 'docs/paper_experiments.md',
+    'DF2K': 'docs/training_reference.md',
     'Vid4': 'docs/models.md',
     'demo_video': 'docs/tutorial.md',
 }

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune Real-ESRNet (x4) with LearnedPerceptualLoss in place of Real-ESRGAN's VGG loss.
-# docs/train.md#datasets describes the data. The degradations and the learning rate are BasicSR's (Apache-2.0).
+# docs/training_reference.md#datasets describes the data. The degradations and the learning rate are BasicSR's (Apache-2.0).
 # The GAN weight follows from the gradient ratio of the two losses (docs/learned_loss.md#replace-a-vgg-loss).
 # This file has not been run at full size.
 # Do not start from RealESRGAN_x4plus.pth: a GAN model that already looks clean gains grain.

@@ -31,7 +31,7 @@ def main() -> None:
         for key, each in opt['datasets'].items()
     }
     model, step = build_model(opt=opt), 0
-    set_random_seed(0)  # a loss network's initial weights consume random numbers, as docs/basicsr.md lists
+    set_random_seed(0)  # a loss network's initial weights consume random numbers, as docs/patches.md lists
     for batches in zip(loaders['train_1'], loaders['train_2'], strict=True):
         for batch in batches:
             step += 1
