@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # End-to-end demo: fine-tune a small EDVR with the paper's method and with the learned loss, and test it on four clips.
 # It runs both side by side on two CPU cores. docs/tutorial.md explains each step.
-# Usage: scripts/demo.sh [--seed N] [--lpips-weights FILE]. Without FILE, the LPIPS weights (233 MB) are downloaded once.
+# Usage: scripts/demo.sh [--seed N] [--lpips-weights FILE]. Without FILE, the LPIPS weights are downloaded once.
 set -euo pipefail
 seed=0 lpips=() weights=()
 while [ $# -gt 0 ]; do

@@ -79,7 +79,7 @@ val:
   val_freq: 150
   save_img: false
   pbar: false
-  missing: leave-out  # if the LPIPS weights (233 MB) cannot be downloaded, continue without LPIPS
+  missing: leave-out  # if the LPIPS weights cannot be downloaded, continue without LPIPS
   metrics:
     lpips:
       type: calculate_lpips

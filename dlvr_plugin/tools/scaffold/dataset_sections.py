@@ -37,7 +37,7 @@ FEWEST_VALIDATION_FRAMES = 6  # two frames are skipped at each end, and tOF need
 # A whole-clip network holds its test clip in memory, so that clip is at most as large as a clip of REDS.
 _TEST_FRAMES, _TEST_PIXELS = 100, 100 * 720 * 1280
 _PERCEPTUAL_METRICS = """\
-  missing: leave-out  # if the LPIPS weights (233 MB) cannot be downloaded, continue without LPIPS
+  missing: leave-out  # if the LPIPS weights cannot be downloaded, continue without LPIPS
   metrics:
     lpips:  # perceptual distance; lower is better, and PSNR is expected to fall with it
       type: calculate_lpips

@@ -30,7 +30,7 @@ val:
   save_img: true
   suffix: ~  # suffix of the saved images; ~ uses the name option
   skip_frames: 2
-  missing: leave-out  # if the LPIPS weights (233 MB) cannot be downloaded, continue without LPIPS
+  missing: leave-out  # if the LPIPS weights cannot be downloaded, continue without LPIPS
   metrics:
     lpips:
       type: calculate_lpips

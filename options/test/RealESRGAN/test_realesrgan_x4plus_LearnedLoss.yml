@@ -30,7 +30,7 @@ path:
 val:
   save_img: true
   suffix: ~
-  missing: leave-out  # if the LPIPS weights (233 MB) cannot be downloaded, continue without LPIPS
+  missing: leave-out  # if the LPIPS weights cannot be downloaded, continue without LPIPS
   metrics:
     lpips:
       type: calculate_lpips

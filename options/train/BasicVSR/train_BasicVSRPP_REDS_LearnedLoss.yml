@@ -88,7 +88,7 @@ val:
   save_img: false
   chunk_frames: 30  # to fit in 8 GiB; published scores use whole clips (~)
   skip_frames: 2
-  missing: leave-out  # if the LPIPS weights (233 MB) cannot be downloaded, continue without LPIPS
+  missing: leave-out  # if the LPIPS weights cannot be downloaded, continue without LPIPS
   metrics:
     lpips:
       type: calculate_lpips

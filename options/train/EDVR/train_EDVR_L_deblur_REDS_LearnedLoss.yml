@@ -93,7 +93,7 @@ val:
   val_freq: 1000
   save_img: false
   skip_frames: 2
-  missing: leave-out  # if the LPIPS weights (233 MB) cannot be downloaded, continue without LPIPS
+  missing: leave-out  # if the LPIPS weights cannot be downloaded, continue without LPIPS
   metrics:
     lpips:
       type: calculate_lpips
