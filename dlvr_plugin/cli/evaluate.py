@@ -33,6 +33,8 @@ if TYPE_CHECKING:
     from dlvr_plugin.tools.scoring.compared_clips import ComparedClips
     from dlvr_plugin.tools.scoring.evaluation_file import Evaluation
 
+    _Clips = tuple[ComparedClips | None, ComparedClips | None, dict[str, ComparedClips]]  # GT, input and results
+
 _JOURNAL = '.measured.jsonl'
 _DEFAULT_METRICS = ('psnr', 'ssim', 'tof')  # if ground truth is available
 _NETWORKS: dict[WeightedNetwork, tuple[str, str]] = {
@@ -155,18 +157,26 @@ def _add_protocol(group: Any) -> None:
 
 def run(args: argparse.Namespace) -> None:
     """Run the evaluation, print the results table and write the output files."""
+    from dlvr_plugin.core.system import choose_device
+    from dlvr_plugin.metrics.spec import check_metrics
     from dlvr_plugin.tools.report.evaluation_tables import check_summary, format_summary, write_summary
 
     check_least(args, 1, 'jobs')
+    device = choose_device(args.device, '--device')
+    given = {each.name: value for each in fields(Protocol) if (value := getattr(args, each.name)) is not None}
+    protocol = Protocol(**with_regions(given))
+    if args.metrics:
+        check_metrics(args.metrics)
+    _reject_ignored_flags(args, protocol)
     if not args.sets:
-        _evaluate(args)
+        _evaluate(args, _open_clips([args])[0], protocol, device)
         return
     sets, evaluations = dict(split_by_set(args)), {}
     if args.out:
         check_summary(args.out)
-    for name, of_set in sets.items():
+    for (name, of_set), clips in zip(sets.items(), _open_clips([*sets.values()]), strict=True):
         sys.stdout.write(f'{name}:\n')
-        evaluations[name] = _evaluate(of_set)
+        evaluations[name] = _evaluate(of_set, clips, protocol, device)
         sys.stdout.write('\n')
     sys.stdout.write(format_summary(evaluations, 'terminal' if sys.stdout.isatty() else 'text'))
     sys.stdout.flush()
@@ -175,28 +185,21 @@ def run(args: argparse.Namespace) -> None:
         LOG.info(f'Wrote sets.csv, sets.md and sets.tex to {args.out}.')
 
 
-def _evaluate(args: argparse.Namespace) -> 'Evaluation':
+def _evaluate(args: argparse.Namespace, clips: '_Clips', protocol: Protocol, device: str) -> 'Evaluation':
     """Evaluate one set, and print and write its tables."""
     import torch
 
     from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_inside
     from dlvr_plugin.core.log import shows_next_steps
-    from dlvr_plugin.core.system import choose_device
     from dlvr_plugin.metrics import METRICS
-    from dlvr_plugin.metrics.spec import check_metrics, check_references
+    from dlvr_plugin.metrics.spec import check_references
     from dlvr_plugin.runs.checks.shifts import describe_shifts
     from dlvr_plugin.tools.report.evaluation_tables import check_folder, format_evaluation, write_evaluation
     from dlvr_plugin.tools.scoring.evaluation_file import BICUBIC
     from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
 
-    device = choose_device(args.device, '--device')
-    given = {each.name: value for each in fields(Protocol) if (value := getattr(args, each.name)) is not None}
-    protocol = Protocol(**with_regions(given))
-    if args.metrics:
-        check_metrics(args.metrics)
-    _reject_ignored_flags(args, protocol)
-    gt, lq, results = _open_clips(args)
-    metrics = args.metrics or _choose_metrics(args, gt or lq or next(iter(results.values())))
+    gt, lq, results = clips
+    metrics = _choose_metrics(args, gt or lq or next(iter(results.values())))
     load = partial(_load_network, args, protocol, device)
     specs = [protocol.specify(METRICS[name]) for name in metrics]
     check_references(specs, has_truth=gt is not None, has_input=lq is not None)  # before weights are loaded
@@ -239,37 +242,40 @@ def _evaluate(args: argparse.Namespace) -> 'Evaluation':
     return evaluation
 
 
-def _open_clips(
-    args: argparse.Namespace,
-) -> 'tuple[ComparedClips | None, ComparedClips | None, dict[str, ComparedClips]]':
-    """Open the ground truth, the input and the results, and pair their clips."""
+def _open_clips(sets: Sequence[argparse.Namespace]) -> 'list[_Clips]':
+    """Open the ground truth, the input and the results of each set, and pair their clips."""
     from dlvr_plugin.data.clips.clip_reader import open_related
     from dlvr_plugin.metrics import METRICS
     from dlvr_plugin.tools.scoring.compared_clips import ComparedClips, assign_reading, check_dynamic_range, pair_clips
     from dlvr_plugin.tools.scoring.evaluation_file import parse_results
 
-    reading = read_video_flags(args)
-    open_clips = partial(ComparedClips, allow_cut_videos=args.allow_cut_videos)
-    sources, folders = [each for each in (args.gt, args.input) if each], parse_results(args.results)
-    readers = open_related(open_clips, sources, list(folders.values()), clips=args.clips or (), out=args.out)
-    gt, lq = readers[0] if args.gt else None, readers[len(sources) - 1] if args.input else None
-    results = dict(zip(folders, readers[len(sources) :], strict=True))
+    reading, opened = read_video_flags(sets[0]), []
+    for args in sets:
+        open_clips = partial(ComparedClips, allow_cut_videos=args.allow_cut_videos)
+        sources, folders = [each for each in (args.gt, args.input) if each], parse_results(args.results)
+        readers = open_related(open_clips, sources, list(folders.values()), clips=args.clips or (), out=args.out)
+        gt, lq = readers[0] if args.gt else None, readers[len(sources) - 1] if args.input else None
+        opened.append((gt, lq, dict(zip(folders, readers[len(sources) :], strict=True))))
+    # The video flags are for the sets that need them, and must not affect the others.
+    readers = [each for gt, lq, results in opened for each in (lq, gt, *results.values()) if each]
     if all(each.kind == 'frames' for each in readers):
         reject_unused(args, VIDEO_FLAGS, 'there are no video files')
-    assign_reading([each for each in (lq, gt, *results.values()) if each], reading)
-    needs_video = any(METRICS[name].looks_at != 'frame' for name in args.metrics or ())
-    pair_clips(readers, args.clips, match=args.match, needs_video=needs_video)
-    scores_input = any(METRICS[name].needs_input for name in args.metrics) if args.metrics else gt is None
-    check_dynamic_range([each for each in readers if each is not lq or scores_input or args.bicubic], args.clips)
-    return gt, lq, results
+    assign_reading(readers, reading)
+    needs_video = not args.sets and any(METRICS[name].looks_at != 'frame' for name in args.metrics or ())
+    scores_input = any(METRICS[name].needs_input for name in args.metrics) if args.metrics else args.gt is None
+    for gt, lq, results in opened:
+        readers = [each for each in (gt, lq, *results.values()) if each]
+        pair_clips(readers, args.clips, match=args.match, needs_video=needs_video)
+        check_dynamic_range([each for each in readers if each is not lq or scores_input or args.bicubic], args.clips)
+    return opened
 
 
 def _default_metrics(args: argparse.Namespace) -> list[str]:
     from dlvr_plugin.metrics.spec import metrics_without_truth
 
-    if args.gt:
+    if args.gt or args.sets:
         return list(_DEFAULT_METRICS)
-    # The mosaic applies only to some scales.
+    # The mosaic applies only to a scale of 4.
     return [name for name in metrics_without_truth(has_input=args.input is not None) if name != 'mosaic']
 
 
@@ -295,11 +301,13 @@ def _reject_ignored_flags(args: argparse.Namespace, protocol: Protocol) -> None:
 
 
 def _choose_metrics(args: argparse.Namespace, reference: 'ComparedClips') -> list[str]:
-    """Return the default metrics, without the temporal ones if a clip has only one frame to evaluate."""
+    """Return the metrics for a set. If a clip has only one frame to evaluate, omit the optional temporal ones."""
     from dlvr_plugin.metrics import METRICS
 
-    metrics = _default_metrics(args)
+    metrics: list[str] = args.metrics or _default_metrics(args)
     per_frame = [name for name in metrics if METRICS[name].looks_at == 'frame']
+    if args.metrics and not (args.sets and per_frame and reference.has_single_images):
+        return metrics
     for clip in reference.names:
         if (not args.clips or clip in args.clips) and reference.num_frames(clip) in (1, 2 * args.skip_frames + 1):
             if not reference.has_single_images:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.names import why_not_a_folder
-from dlvr_plugin.options.arguments import split_named_path
+from dlvr_plugin.options.arguments import describe_missing, split_named_path
 
 PLACEHOLDER = '{set}'
 
@@ -22,6 +22,8 @@ def split_by_set(args: argparse.Namespace) -> Iterator[tuple[str, argparse.Names
 
     if args.gt or args.clips:
         raise InvalidValueError(f'--sets selects the ground truth, so remove {"--gt" if args.gt else "--clips"}.')
+    if args.out and PLACEHOLDER in str(args.out):
+        raise InvalidValueError(f'--out gets a subfolder per set, so remove {PLACEHOLDER} from {args.out}.')
     results, seen = parse_results(args.results), set()
     for item in args.sets:
         name, gt = split_named_path(item)
@@ -29,7 +31,7 @@ def split_by_set(args: argparse.Namespace) -> Iterator[tuple[str, argparse.Names
             raise InvalidValueError(f'--sets: expected NAME=DIR, such as Vid4=datasets/Vid4/GT, got {item!r}.')
         if reason := 'it is repeated' if name.lower() in seen else why_not_a_folder(name):
             raise InvalidValueError(f'--sets: {name!r} cannot name a subfolder, because {reason}. Rename the set.')
-        if not Path(gt).exists():
+        if not Path(gt := gt.replace(PLACEHOLDER, name)).exists():
             raise DataError(f'--sets: {gt} does not exist. Correct the path of the set {name}.')
         seen.add(name.lower())
         changes = {
@@ -43,6 +45,8 @@ def split_by_set(args: argparse.Namespace) -> Iterator[tuple[str, argparse.Names
 
 def _path_for(name: str, given: Path) -> Path:
     path = Path(str(given).replace(PLACEHOLDER, name)) if PLACEHOLDER in str(given) else given / name
+    if not path.exists() and not given.exists():
+        raise DataError(describe_missing(path if PLACEHOLDER in str(given) else given))
     if not path.exists():
         raise DataError(
             f'{path} does not exist. With --sets, each path of --results and --input must have a subfolder per set, '

@@ -1,19 +1,24 @@
 """Mosaic artifacts: detail that follows the pixel grid of an upscaled input instead of the scene."""
 
 from collections.abc import Iterable
+from typing import Annotated
 
 import cv2
 import numpy as np
 
-from dlvr_plugin.metrics.frames import check_images, check_size, in_color
+from dlvr_plugin.core.choices import Crop
+from dlvr_plugin.core.declarations import NOT_NEGATIVE
+from dlvr_plugin.metrics.frames import check_images, check_size, crop_slices, in_color
 from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, for_basicsr, register
 
-_PERIOD = 4  # pixels; also covers a scale of 2
+_PERIOD = 4  # pixels. At a scale of 2, the two positions mirror each other, and always have the same energy
 _ROUNDING = 1e-6  # lower energies are the rounding errors of a flat image
 
 
-def mosaic(img: Iterable[np.ndarray]) -> list[float]:
-    """Compute how visible the input's pixel grid is in a clip that was upscaled by 2 or 4. Lower is better.
+def mosaic(
+    img: Iterable[np.ndarray], *, crop: Crop | None = None, crop_border: Annotated[int, NOT_NEGATIVE] | None = None
+) -> list[float]:
+    """Compute how visible the input's pixel grid is in a clip that was upscaled by 4. Lower is better.
 
     The energy of second differences is averaged over the clip for each of four sub-pixel positions, along rows and
     along columns. The score is its standard deviation over these positions, as a percentage of its mean. It is near 0
@@ -21,6 +26,9 @@ def mosaic(img: Iterable[np.ndarray]) -> list[float]:
 
     Args:
         img: Frames (h, w, 3), BGR, uint8.
+        crop: Region to evaluate: the whole frame ('none'), the frame without its border ('border'), or TecoGAN's
+            center crop ('tecogan'); None is 'border' if crop_border is given, and otherwise 'none'.
+        crop_border: Number of pixels to crop from each edge; None is 8 if crop is 'border'.
 
     Returns:
         The score of the whole clip, once per frame, because a single frame gives a noisy estimate.
@@ -29,7 +37,7 @@ def mosaic(img: Iterable[np.ndarray]) -> list[float]:
         NoValueError: If a frame is smaller than 6x6 pixels.
         InvalidValueError: If a frame is not a uint8 array (h, w, 3).
     """
-    if not (energies := [_energies(frame) for frame in img]):
+    if not (energies := [_energies(frame[crop_slices(frame.shape, crop, crop_border)]) for frame in img]):
         return []
     energy = np.mean(energies, axis=0)
     mean = energy.mean(1)
@@ -50,19 +58,20 @@ calculate_mosaic.takes_clip = True  # type: ignore[attr-defined]
 
 
 def _measure(restored: Iterable[np.ndarray], truth: object, context: MetricContext) -> list[float]:
-    return mosaic(restored)
+    return mosaic(restored, **context.settings)
 
 
 register(
     MetricSpec(
         name='mosaic',
         label='mosaic',
-        summary="no-reference visibility of the input's pixel grid in a clip that was upscaled by 2 or 4",
+        summary="no-reference visibility of the input's pixel grid in a clip that was upscaled by 4",
         direction='lower',
         decimals=1,
         unit='%',
         aspect='distortion',
         looks_at='clip',
+        settings={'crop': 'other_crop', 'crop_border': 'crop_border'},
         packages=('numpy', 'opencv-python'),
         needs_ground_truth=False,
         measure=_measure,

@@ -44,7 +44,7 @@ def test_advice_on_a_missing_checkpoint_depends_on_the_run(opt, pipeline, tmp_pa
     ('file', 'page'),
     [
         ('train/EDVR/train_EDVR_M_x4_SR_REDS4_DiscriminativeSpace', 'train'),
-        ('train/EDVR/train_EDVR_L_deblur_DVD_DiscriminativeSpace', 'train'),
+        ('train/EDVR/train_EDVR_L_deblur_DVD_DiscriminativeSpace', 'paper_experiments'),
         ('test/OVD/test_OVD_S_zoo_REDS4', 'train'),
         ('test/EDVR/test_EDVR_S_zoo_Vid4', 'models'),
         ('demo/train_learned', 'tutorial'),

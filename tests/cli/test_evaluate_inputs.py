@@ -207,6 +207,17 @@ def test_only_the_interlaced_video_is_deinterlaced(tmp_path, host_log):
     assert [key for key in evaluate(f'{line} --double-rate')['protocol'] if 'video' in key] == ['Input_video']
 
 
+def test_only_the_set_with_interlaced_video_is_deinterlaced(tmp_path):
+    write(tmp_path / 'tape.mkv', weave(FILM[:16]), NTSC, *FLAGGED)
+    write(tmp_path / 'film.avi', FILM[:16], '50', *LOSSLESS)
+    line = 'evaluate --sets film.avi={set} tape.mkv={set} --results ours=. --metrics psnr --deinterlace --out o'
+    assert main(line.split()) == 0
+    assert ['GT_video' in read_evaluation(f'o/{name}')['protocol'] for name in ('film.avi', 'tape.mkv')] == [
+        False,
+        True,
+    ]
+
+
 @pytest.mark.parametrize(('frames', 'flags'), [(FILM[:16], ''), (FILM[[0] * 6], '--field-order progressive')])
 def test_progressive_video_with_an_interlaced_flag_is_evaluated(tmp_path, frames, flags):
     write(tmp_path / 'film.mkv', frames, NTSC, *FLAGGED)

@@ -81,3 +81,21 @@ def test_edited_table_is_kept(host_log):
     assert evaluate(*SETS, *RESULTS, '--out', 'out') == 1
     assert 'sets.md' in host_log[-1]
     assert Path('out/sets.md').read_text() == 'mine'
+
+
+def test_set_of_images_gets_only_the_metrics_of_single_frames():
+    for folder, value in (('photos', 100), ('old/P', 110), ('new/P', 105)):
+        Path(folder).mkdir()
+        for name in ('cat', 'dog'):
+            cv2.imwrite(f'{folder}/{name}.png', np.full((32, 32, 3), value, np.uint8))
+    assert evaluate(*SETS, 'P=photos', *RESULTS, '--out', 'out') == 0
+    found = read_evaluation('out/P')
+    assert ([*found['metrics']], [*found['clips']]) == (['psnr'], ['cat', 'dog'])
+
+
+def test_folders_of_one_set_and_of_several_are_not_confused(host_log):
+    assert evaluate(*SETS, *RESULTS, '--out', 'out') == 0
+    assert main(['report', 'out']) == 1
+    assert str(Path('out/A')) in host_log[-1]
+    assert evaluate(*SETS, *RESULTS, '--out', 'out/A') == 1
+    assert 'single set' in host_log[-1]

@@ -31,3 +31,9 @@ def test_flat_direction_counts_as_zero():
 def test_tiny_frame_has_no_value():
     with pytest.raises(NoValueError, match='6x6'):
         mosaic([NOISE[0, :5]])
+
+
+def test_border_can_be_cropped():
+    framed = NOISE[0].repeat(4, 0).repeat(4, 1)[:128, :128]
+    framed[16:-16, 16:-16] = 0
+    assert (mosaic([framed], crop_border=16), mosaic([framed])[0] > 50) == ([0], True)

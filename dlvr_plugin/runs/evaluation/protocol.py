@@ -51,7 +51,7 @@ class Protocol:
         warping_mask: Occlusion mask for the warping error and flicker: 'consistency' keeps pixels whose forward and
             backward flows agree, and 'ruder' also excludes motion boundaries.
         warping_crop: Region to evaluate for the warping error and flicker, with the same choices as for tOF.
-        other_crop: Region to evaluate for DISTS, VMAF and consistency, with the same choices as for tOF.
+        other_crop: Region to evaluate for DISTS, VMAF, the mosaic and consistency, with the same choices as for tOF.
         nan: Handling of NaN values: 'error' aborts the evaluation, and 'leave-out' excludes the frame from the
             metric's mean.
 

@@ -165,6 +165,8 @@ _SUMMARY_FORMATS: dict[str, Callable[[Mapping[str, Evaluation]], str]] = {
 
 def check_summary(folder: Path) -> None:
     """Raise FileExistsError if ``write_summary`` would overwrite a user's file or a modified output."""
+    if (folder / FILE_NAME).exists():  # a report would show it in place of the new results
+        raise FileExistsError(f'{folder} contains the evaluation of a single set. Choose another folder with --out.')
     for name in _SUMMARY_FORMATS:
         check_output(folder / name)
 

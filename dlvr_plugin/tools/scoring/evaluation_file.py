@@ -235,6 +235,8 @@ def read_evaluation(folder: str | Path) -> Evaluation:
     if path.is_dir() or not path.exists():
         path /= FILE_NAME
     if not path.exists():
+        if sets := sorted(str(each.parent) for each in path.parent.glob(f'*/{FILE_NAME}')):
+            raise DataError(f'{path} does not exist. Pass the folder of one evaluation, such as {sets[0]}.')
         raise DataError(f'{path} does not exist. Check that {folder} was created by dlvr evaluate --out.')
     try:
         content = read_json(path)

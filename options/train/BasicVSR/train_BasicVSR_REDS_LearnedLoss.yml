@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune the reconstruction layers of the official BasicVSR (x4) on REDS with LearnedPerceptualLoss.
-# docs/train.md describes the data and the weights. Training and validation fit in 8 GiB.
+# docs/learned_loss.md has the commands. Training and validation fit in 8 GiB.
 # The losses, layers and learning rate come from the video benchmark (docs/results.md), which trains on small crops of
 # DAVIS. This file trains longer to reduce the mosaic, and has not been run on REDS.
 # The propagation layers are frozen, because training them in a short run makes the result look worse.

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune the official EDVR-L for deblurring on REDS with LearnedPerceptualLoss.
-# docs/train.md describes the data and the weights.
+# docs/paper_experiments.md describes the data and the weights.
 # The losses and the learning rate come from the deblurring benchmark on DMPHN (docs/results_appendix.md).
 # The loss can sharpen the remaining streaks, so compare the frames. It has not been measured with EDVR.
 name: train_EDVR_L_deblur_REDS_LearnedLoss

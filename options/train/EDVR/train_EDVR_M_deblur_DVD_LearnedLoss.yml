@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune EDVR-M for deblurring on DVD with LearnedPerceptualLoss, after pretrain_EDVR_M_deblur_DVD.yml.
-# docs/train.md describes the data and the weights.
+# docs/paper_experiments.md describes the data and the weights.
 # The losses and the learning rate come from the deblurring benchmark on DMPHN (docs/results_appendix.md).
 # The loss can sharpen the remaining streaks, so compare the frames. It has not been measured with EDVR.
 name: train_EDVR_M_deblur_DVD_LearnedLoss
