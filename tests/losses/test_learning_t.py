@@ -168,7 +168,7 @@ def test_frozen_and_unused_parameters_of_a_custom_t_stay_unchanged(monkeypatch):
         net.unused = nn.Parameter(torch.ones(1))
         return net
 
-    monkeypatch.setattr('dlvr_plugin.losses.loss_network_file._NETWORKS', {'LossNetT': build})
+    monkeypatch.setattr('dlvr_plugin.losses.loss_network_file.LossNetT', build)
     criterion = tiny()
     before = copy.deepcopy(dict(criterion.net_t.named_parameters()))
     gradient_of(criterion, *batch(0))

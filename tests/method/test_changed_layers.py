@@ -132,8 +132,7 @@ def test_overridden_classify_gives_the_logits():
 @pytest.mark.parametrize('change', ['group norm', 'temporal kernel', 'another block'])
 def test_frozen_t_that_mixes_frames_gives_no_loss_for_the_ground_truth(kind, change, tmp_path, monkeypatch):
     torch.save({'params': changed_network(change).state_dict()}, tmp_path / 't.pth')
-    networks = {'LossNetT': lambda: changed_network(change)}
-    monkeypatch.setattr('dlvr_plugin.losses.loss_network_file._NETWORKS', networks)
+    monkeypatch.setattr('dlvr_plugin.losses.loss_network_file.LossNetT', lambda: changed_network(change))
     loss, gt = kind(path=str(tmp_path / 't.pth')), torch.rand(2, 3, 3, 32, 32).double()
     assert loss(gt[:, 1], gt) == 0 < loss(gt[:, 0], gt)
     assert len(loss.matching.layers) == len(loss.net_t.extractor)

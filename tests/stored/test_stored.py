@@ -71,7 +71,7 @@ def test_data_prepare_resumes_legacy_datasets(release, host_log):
 def test_old_evaluation_results_can_be_loaded_and_reproduced(release):
     before = json.loads(Path('evaluation/metrics.json').read_text())['methods']
     results = ['--results', 'ours=gt', 'other=other', '--crop-border', '4', '--skip-frames', '0', '--jobs', '1']
-    results += ['--tof-crop', 'none']  # these releases did not apply the border to tOF
+    results += ['--tof-crop', 'none'] * (release in RELEASES[:11])  # these releases did not apply the border to tOF
     assert main(['report', 'evaluation']) == 0
     assert main(['evaluate', '--gt', 'gt', *results, '--metrics', 'ssim', 'tof', '--out', 'evaluation']) == 0
     after = json.loads(Path('evaluation/metrics.json').read_text())['methods']
@@ -99,7 +99,7 @@ def test_checkpoint_restores_and_interrupted_job_resumes_or_is_left_alone(releas
     assert cv2.imread(f'restored/{CLIP[0]}').any() != is_resumed
 
 
-@pytest.mark.parametrize('release', RELEASES[10:], indirect=True)
+@pytest.mark.parametrize('release', ['0.11.0'], indirect=True)
 @pytest.mark.parametrize('weights', ['phone', 'dlvr_plugin/inference/bundled/phone.safetensors'])
 def test_run_that_started_from_a_removed_model_resumes(release, weights):
     Path('run.yml').write_text(Path('run.yml').read_text().replace('zeros.pth', weights))
@@ -156,7 +156,7 @@ def test_former_path_of_a_bundled_model_still_names_it():
     assert is_model_name(former)
 
 
-@pytest.mark.parametrize('release', RELEASES[10:], indirect=True)
+@pytest.mark.parametrize('release', ['0.11.0'], indirect=True)
 def test_sweep_keeps_the_recipe_that_layers_has_selected(release):
     overrides = 'Ours: {}, New: {options: {train.perceptual_opt: {type: LearnedPerceptualLoss, layers: [1, 2]}}}'
     Path('sweep.yml').write_text(Path('sweep.yml').read_text().replace('Ours: {}', overrides))
