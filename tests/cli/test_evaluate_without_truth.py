@@ -173,7 +173,7 @@ def test_consistency_metric_requires_input_clips(folders, host_log):
     assert evaluate(folders, '--metrics', 'consistency', lq=None) == 1
     assert re.search('consistency .*--input', host_log[-1])
     assert evaluate(folders, '--metrics', 'psnr', lq=None) == 1
-    assert 'flicker, niqe, sharpness.' in host_log[-1]
+    assert 'flicker, niqe, sharpness, mosaic.' in host_log[-1]
 
 
 def test_warping_error_equals_flicker_when_using_output_flow(folders):
