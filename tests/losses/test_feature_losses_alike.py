@@ -174,6 +174,7 @@ def test_bundled_t_starts_at_chance_on_single_frames_and_learns():
     loss, (output, gt) = DiscriminativeSpaceLoss(train_t=True, random_shift=0), photographs()
     scores = [(loss(output, gt), loss.learning.learner.last_scores())[1] for _ in range(3)]
     assert scores[0][0] == pytest.approx(2 * math.log(2))
+    assert scores[0][1] == 0.5
     assert scores[-1][0] < scores[0][0]
 
 

@@ -137,7 +137,7 @@ class SelfTrainingT(nn.Module):
         if self.last_logits is None:
             return None
         real, fake, mask = self.last_logits
-        correct = ((real > 0).to(real.dtype) + (fake < 0)) / 2
+        correct = ((real > 0).to(real.dtype) + (fake <= 0)) / 2  # a classifier of zeros is at chance
         accuracy = correct if mask is None else weighted_mean(correct, mask)
         return torch.add(*cross_entropies(real, fake, mask)), accuracy.mean()
 
