@@ -68,7 +68,7 @@ def _trained_in_loss(content: Mapping[str, Any], path: str) -> dict[str, Tensor]
 
 
 def _find_arch(name: str) -> Any:
-    """Return a network class by name. The two of the plugin work without BasicSR."""
+    """Return a network class by name. The two built-in classes work without BasicSR."""
     if name == 'LossNetT':
         return LossNetT
     if name == 'TextureNetT':

@@ -12,7 +12,7 @@ Our variant, ``LearnedPerceptualLoss``, builds on ``paper``. The paper's method 
 Both use:
 
 - ``frames``: operations on frames, such as masks, the random shift and the antialiasing terms.
-- ``trainer_support``: what fits a loss into any training loop, including a T that learns inside the call.
+- ``trainer_support``: support for any training loop, including a T that learns inside the call.
 
 ``dlvr_plugin.archs`` and ``dlvr_plugin.losses`` export the public classes, and ``basicsr_integration`` registers them.
 """

@@ -1,1 +1,1 @@
-"""What fits a loss into any training loop: its result type, its calls, and a T with its own optimizer and state."""
+"""Support for using a loss in any training loop: its result type, its calls, and a T with its own optimizer."""
