@@ -174,7 +174,7 @@ def test_header_that_claims_the_papers_settings_names_its_differences():
 
 def test_training_file_has_the_shift_only_together_with_the_antialiasing_loss():
     templates = OPTIONS.parent / 'dlvr_plugin/tools/scaffold/templates'
-    for path in (*OPTIONS.glob('train/*/*.yml'), *templates.glob('*.yml')):
+    for path in (*OPTIONS.glob('train/*/*.yml'), *OPTIONS.glob('demo/*.yml'), *templates.glob('*.yml')):
         if re.search(r'discriminative_opt:\n(    .*\n)*    random_shift: [^0]', text := path.read_text('utf-8')):
             assert 'type: AntialiasingLoss' in text, path
 

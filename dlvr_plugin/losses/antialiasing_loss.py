@@ -1,6 +1,5 @@
 """The antialiasing terms as a BasicSR loss. ``method.frames.antialiasing`` implements them."""
 
-from functools import partial
 from typing import Annotated
 
 from torch import Tensor, nn
@@ -9,7 +8,7 @@ from dlvr_plugin.core.declarations import Range, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.versions import autocast_disabled
 from dlvr_plugin.losses.targets import target_of
-from dlvr_plugin.method.frames.antialiasing import COARSE_SCALE, alias_penalty, coarse_error, local_grid_penalty
+from dlvr_plugin.method.frames.antialiasing import antialiasing_terms
 from dlvr_plugin.method.frames.inputs import MIN_SIZE, as_clips, check_order
 from dlvr_plugin.method.paper.huber import Weight
 from dlvr_plugin.method.trainer_support.calls import note_call
@@ -19,7 +18,8 @@ from dlvr_plugin.method.trainer_support.scalar_loss import as_scalar_loss
 class AntialiasingLoss(nn.Module):
     """Penalties on the artifacts of a perceptual or adversarial loss, for use as ``pixel_opt`` or ``perceptual_opt``.
 
-    The loss has no network and no state. ``LearnedPerceptualLoss`` already contains the same terms.
+    The loss has no network and no state. ``LearnedPerceptualLoss`` already contains the same terms, and so does
+    ``DiscriminativeSpaceLoss`` when it trains the bundled T.
 
     Args:
         loss_weight: Weight of the loss. Use 1 with an L1 loss of weight 1. In an option file whose pixel loss is
@@ -77,15 +77,9 @@ class AntialiasingLoss(nn.Module):
                 f'or clips (B, T, C, H, W) of the same shape, with at least {MIN_SIZE}x{MIN_SIZE} pixels. For images, '
                 'the ground truth can also be a window (B, T, C, H, W).'
             )
-        terms = (
-            (self.fidelity_weight * COARSE_SCALE, coarse_error),
-            (self.grid_weight, partial(local_grid_penalty, period=self.grid_period)),
-            (self.alias_weight, partial(alias_penalty, period=self.grid_period)),
-        )
+        weights = self.fidelity_weight, self.grid_weight, self.alias_weight
         with autocast_disabled(output.device):
             clips = as_clips(output, gt, None, time_dim=1, value_range=(0, 1))
             loss = self.l1_weight * (clips.output - clips.target).abs().mean()
-            for factor, term in terms:
-                if isinstance(factor, Tensor) or factor:  # comparing a tensor would wait for the GPU
-                    loss = loss + factor * term(clips.output, clips.target).mean()
+            loss = loss + antialiasing_terms(clips.output, clips.target, self.grid_period, *weights)
         return as_scalar_loss(self.loss_weight * loss)

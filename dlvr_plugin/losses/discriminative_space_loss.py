@@ -9,13 +9,23 @@ import torch
 from torch import Tensor
 
 from dlvr_plugin.core.basicsr_api import get_logger
-from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built, FieldsOf, annotations_of, check_arguments, check_value
+from dlvr_plugin.core.declarations import (
+    NOT_NEGATIVE,
+    Built,
+    FieldsOf,
+    Range,
+    annotations_of,
+    check_arguments,
+    check_value,
+)
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
-from dlvr_plugin.core.versions import uncompiled
+from dlvr_plugin.core.versions import autocast_disabled, uncompiled
 from dlvr_plugin.losses.frozen_t import checked_network
 from dlvr_plugin.losses.loss_network_file import build_loss_network
 from dlvr_plugin.losses.matching_loss import Features, MatchingLoss, Shift, check_architecture
-from dlvr_plugin.method.paper.bundled_t import BUNDLED_T
+from dlvr_plugin.method.frames.antialiasing import antialiasing_terms
+from dlvr_plugin.method.frames.inputs import MIN_SIZE
+from dlvr_plugin.method.paper.bundled_t import BUNDLED_T, PAPER_RATE, TUNED_RATE, at_full_scale, is_bundled
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching, total_loss
 from dlvr_plugin.method.paper.huber import Weight
 from dlvr_plugin.method.paper.joint_step import weights_copied
@@ -24,7 +34,10 @@ from dlvr_plugin.method.trainer_support.calls import note_call, warn_caller
 from dlvr_plugin.method.trainer_support.learning_t import LearningT
 from dlvr_plugin.method.trainer_support.scalar_loss import as_scalar_loss
 
-_LEARNING_DEFAULTS = {'lr': 1e-5, 'bn_statistics': 'joint', 'init_t_iters': 0, 'synchronize': True}
+LEARNING_DEFAULTS = {'lr': PAPER_RATE, 'bn_statistics': 'joint', 'init_t_iters': 0, 'synchronize': True}
+"""The arguments that require ``train_t``, with the values that a frozen T also accepts."""
+_PLAIN = {'lr': PAPER_RATE, 'antialiasing_weight': 0.0, 'full_scale': False}
+_TUNED = {'lr': TUNED_RATE, 'antialiasing_weight': 0.01, 'full_scale': True}
 
 
 class DiscriminativeSpaceLoss(MatchingLoss):
@@ -40,6 +53,9 @@ class DiscriminativeSpaceLoss(MatchingLoss):
     T, which can be changed or replaced. Without ``train_t``, an assigned T is frozen in place, so copy a T that another
     loss trains. With it, an assigned T gets a new optimizer, and ``net_t.requires_grad_(False)`` freezes the loss.
 
+    If ``train_t`` trains the bundled T, and ``random_shift`` is not 0, three arguments have *tuned defaults*, which are
+    not in the paper: ``lr``, ``antialiasing_weight`` and ``full_scale``.
+
     Args:
         loss_weight: Weight of the loss. Use 1 with ``HuberLoss``, and 100 with an averaged L1 loss. In an option file,
             the default follows the pixel loss.
@@ -52,11 +68,16 @@ class DiscriminativeSpaceLoss(MatchingLoss):
         network_t: Constructor arguments of T, including ``type``, or None for the architecture that the checkpoint
             records, or else a default ``LossNetT``. With ``train_t`` and without ``path``, this T starts untrained.
         train_t: Whether T learns during the calls, as in the paper. The next four arguments require it.
-        lr: Learning rate of T.
+        lr: Learning rate of T. None uses the tuned default 3e-5, or else the paper's 1e-5.
         bn_statistics: 'joint' normalizes real and fake sequences together, and 'per_sequence' separately.
         init_t_iters: Number of initial updates of T during which the loss is 0.
         synchronize: If true, all processes of a distributed run train one T, and must make the same number of training
             calls. If false, each process trains its own T.
+        antialiasing_weight: Weight of the terms of ``AntialiasingLoss``, which ``loss_weight`` multiplies. None uses
+            the tuned default 0.01, or else 0.
+        grid_period: The argument of that name of ``AntialiasingLoss``.
+        full_scale: Whether to multiply the features of T's fourth layer by 8/3, which undoes the scaling of the
+            bundled T. None does so only as a tuned default. T's weights keep their scale, so T can be frozen later.
         matching: Loss weights, layers, delta, radius and relation distance, see ``FeatureMatching``.
 
     Raises:
@@ -80,25 +101,37 @@ class DiscriminativeSpaceLoss(MatchingLoss):
         flips: bool | None = None,
         network_t: Annotated[Mapping[str, Any], Built('network')] | None = None,
         train_t: bool = False,
-        lr: Weight = 1e-5,
+        lr: Weight | None = None,
         bn_statistics: BNStatistics = 'joint',
         init_t_iters: Annotated[int, NOT_NEGATIVE] = 0,
         synchronize: bool = True,
+        antialiasing_weight: Weight | None = None,
+        grid_period: Annotated[int, Range(minimum=2, maximum=MIN_SIZE)] = 4,
+        full_scale: bool | None = None,
         **matching: Annotated[Any, FieldsOf(FeatureMatching)],
     ) -> None:
         learning: dict[str, Any] = dict(
             lr=lr, bn_statistics=bn_statistics, init_t_iters=init_t_iters, synchronize=synchronize
         )
+        given = {'lr': lr, 'antialiasing_weight': antialiasing_weight, 'full_scale': full_scale}
         _check_names(matching)
-        check_arguments(DiscriminativeSpaceLoss, {'train_t': train_t, **learning})
+        check_arguments(DiscriminativeSpaceLoss, {'train_t': train_t, 'grid_period': grid_period, **learning, **given})
         super().__init__(loss_weight, random_shift, flips, matching)
+        start = str(BUNDLED_T) if path is None and not network_t else path
+        is_tuned = bool(train_t and start and is_bundled(start)) and random_shift != 0
+        settings: dict[str, Any] = {
+            name: (_TUNED if is_tuned else _PLAIN)[name] if value is None else value for name, value in given.items()
+        }
+        self.antialiasing_weight, self.full_scale = settings['antialiasing_weight'], settings['full_scale']
+        self.grid_period = grid_period
         if train_t:
             check_architecture(network_t)
-            start = str(BUNDLED_T) if path is None and not network_t else path
+            self.defaulted += [name for name, value in given.items() if value is None]
+            learning['lr'] = settings['lr']
             self.learning = LearningT(partial(build_loss_network, start, param_key, network_t), **learning)
             origin = 'random' if start is None else f'from {path or "the bundled T"}'
             get_logger().info(f'{type(self).__name__} trains its loss network T. Its initial weights are {origin}.')
-        elif changed := [name for name, value in learning.items() if value != _LEARNING_DEFAULTS[name]]:
+        elif changed := [name for name, value in learning.items() if value not in (None, LEARNING_DEFAULTS[name])]:
             raise InvalidValueError(f'{changed[0]} has no effect on a frozen T. Remove it, or set train_t: true.')
         else:
             self._freeze(path, param_key, network_t)
@@ -111,6 +144,8 @@ class DiscriminativeSpaceLoss(MatchingLoss):
         if not self._is_of_learning(name):
             super().__setattr__(name, value)
         elif name == 'net_t':
+            if value is not self.net_t and 'full_scale' in self.defaulted:
+                self.full_scale = False  # only the bundled T is scaled
             self.learning.replace_network(checked_network(value))
         else:
             check_value(name, value, Weight)
@@ -147,7 +182,7 @@ class DiscriminativeSpaceLoss(MatchingLoss):
             # A backward pass and an optimizer step cannot be part of a compiled graph.
             loss = uncompiled(self._learn)(restored, truth)
         else:
-            loss = self.feature_loss(*self._frozen_features(restored, truth))
+            loss = self._without_update(restored, truth)
         return as_scalar_loss(self.loss_weight * loss)
 
     def feature_loss(self, gen_features: Features, gt_features: Features) -> Tensor:
@@ -164,10 +199,10 @@ class DiscriminativeSpaceLoss(MatchingLoss):
         is_trainable = any(each.requires_grad for each in self.net_t.parameters())
         if is_trainable and self.training and torch.is_grad_enabled():
             shift, flip = self._shift_for(gt, spare=1)
-            return self.learning(output, gt, match=self._loss_of_pass, shift=shift, flip=flip)
+            return self.learning(output, gt, match=self._loss_of_pass, penalty=self._penalty, shift=shift, flip=flip)
         self.learning.follow(output)
         if not (is_trainable and torch.is_grad_enabled() and output.requires_grad):
-            return self.feature_loss(*self._frozen_features(output, gt))
+            return self._without_update(output, gt)
         if self.learning.learner.is_untrained and not self.said_eval:
             self.said_eval = True
             warn_caller(
@@ -175,10 +210,27 @@ class DiscriminativeSpaceLoss(MatchingLoss):
                 'its train() method. For validation, use torch.no_grad().'
             )
         with weights_copied():  # a training call may update T before the caller's backward pass
-            return self.feature_loss(*self._frozen_features(output, gt))
+            return self._without_update(output, gt)
+
+    def _without_update(self, output: Tensor, gt: Tensor) -> Tensor:
+        return self.feature_loss(*map(self._scaled, self._frozen_features(output, gt))) + self._penalty(output, gt)
 
     def _loss_of_pass(self, joint: JointPass) -> Tensor:
-        return self.feature_loss(joint.gen_features, [each.detach() for each in joint.gt_features])
+        return self.feature_loss(
+            self._scaled(joint.gen_features), self._scaled([x.detach() for x in joint.gt_features])
+        )
+
+    def _scaled(self, features: Features) -> Features:
+        return at_full_scale(features) if self.full_scale else features
+
+    def _penalty(self, output: Tensor, gt: Tensor) -> Tensor | float:
+        """Return the weighted antialiasing terms of the result of ``_as_clips``."""
+        if not self.antialiasing_weight or min(gt.shape[-2:]) < MIN_SIZE:
+            return 0.0
+        dtype, radius = torch.promote_types(output.dtype, torch.float32), (gt.shape[1] - output.shape[1]) // 2
+        with autocast_disabled(output.device):
+            clips = output.to(dtype), gt[:, radius : gt.shape[1] - radius].to(dtype)
+            return self.antialiasing_weight * antialiasing_terms(*clips, self.grid_period)
 
 
 def _check_names(matching: Mapping[str, Any]) -> None:

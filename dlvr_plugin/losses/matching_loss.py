@@ -81,8 +81,9 @@ class MatchingLoss(FrozenTHolder):
 
     def default_settings(self) -> dict[str, Any]:
         """Return the settings that the caller has left to their defaults, for a training state."""
-        values = {'random_shift': self.random_shift, 'flips': self.flips, 'layers': list(self.matching.layers)}
-        return {name: values[name] for name in self.defaulted}
+        return {
+            name: list(self.matching.layers) if name == 'layers' else getattr(self, name) for name in self.defaulted
+        }
 
     def keep_setting(self, name: str, value: Any) -> bool:
         """Replace one of ``default_settings`` with a resumed run's value. Return False if other options rule it out."""

@@ -14,6 +14,7 @@ from dlvr_plugin.core.declarations import FieldsOf, NoOption
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.core.registries import MODEL_REGISTRY, register_in
 from dlvr_plugin.losses import FeatureMatching, SequenceLoss, sequence_loss
+from dlvr_plugin.method.paper.bundled_t import at_full_scale
 from dlvr_plugin.models.host_contract import GeneratorType
 from dlvr_plugin.models.loss_network_model import LossNetworkModel
 from dlvr_plugin.models.loss_network_options import LossNetworkOptions
@@ -30,6 +31,8 @@ class DiscriminativeSpaceOptions(LossNetworkOptions):
         matching: Weights, layers, delta, radius and relation distance of the generator's losses.
         edge_frames: Whether to also apply the content and relation losses to the first and last N frames of a clip,
             using the available neighbors (recurrent generators only; disabled in the paper).
+        full_scale: Whether to multiply the features of T's fourth layer by 8/3, which undoes the scaling of the
+            bundled T.
 
     Raises:
         InvalidValueError: If a value is out of range, or ``edge_frames`` is combined with ``radius: 0`` or
@@ -41,6 +44,7 @@ class DiscriminativeSpaceOptions(LossNetworkOptions):
 
     matching: Annotated[FeatureMatching, NoOption()] = field(default_factory=FeatureMatching)
     edge_frames: bool = False
+    full_scale: bool = False
 
     def __post_init__(self) -> None:
         super().__post_init__()
@@ -69,7 +73,7 @@ class DiscriminativeSpaceOptions(LossNetworkOptions):
     @classmethod
     def read_section(cls, given: dict[str, Any], opt: Mapping[str, Any]) -> dict[str, Any]:
         """Parse ``discriminative_opt`` into constructor arguments, grouping the loss options under ``matching``."""
-        own = [*_SHARED, 'edge_frames']
+        own = [*_SHARED, 'edge_frames', 'full_scale']
         cls.refuse_unknown(given, [*_MATCHING_KEYS, *own])
         values = {name: given.pop(name) for name in own if name in given}
         given.pop('layers', None)  # for_network reads them, because they depend on T
@@ -136,7 +140,8 @@ class DiscriminativeSpaceModel(LossNetworkModel):
         matching = self.options.matching
         if self.radius != matching.radius:
             matching = replace(matching, radius=self.radius)
-        return matching.by_name(joint.gen_features, joint.gt_features, edge_frames=self.options.edge_frames)
+        gen, gt = (at_full_scale(x) if self.options.full_scale else x for x in (joint.gen_features, joint.gt_features))
+        return matching.by_name(gen, gt, edge_frames=self.options.edge_frames)
 
     def frames_for_t(self, frames: Tensor) -> Tensor:
         """Select the restored frames that the feature losses apply to. With ``edge_frames``, all frames are used."""

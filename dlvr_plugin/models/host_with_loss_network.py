@@ -20,7 +20,8 @@ from torch import Tensor, nn
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.losses import CombinedLoss, RelationMatchingLoss, SequenceLoss, add_up
-from dlvr_plugin.method.paper.bundled_t import is_bundled, narrowed
+from dlvr_plugin.method.paper.bundled_t import PAPER_RATE, is_bundled, narrowed
+from dlvr_plugin.method.trainer_support.self_training_t import BETAS
 from dlvr_plugin.models.host_contract import (
     PerceptualCalls,
     check_paired,
@@ -171,7 +172,7 @@ class HostWithLossNetwork(DelayedSchedules):
     def setup_optimizers(self) -> None:
         """Set up the host model's optimizers, then T's optimizer."""
         super().setup_optimizers()
-        optim_t = dict(self.opt['train']['optim_t'])
+        optim_t = dict(self.opt['train'].get('optim_t') or {'type': 'Adam', 'lr': PAPER_RATE, 'betas': BETAS})
         self.optimizer_t = self.get_optimizer(optim_t.pop('type'), self.net_t.parameters(), **optim_t)
         self.optimizers.append(self.optimizer_t)
 

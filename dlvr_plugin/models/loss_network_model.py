@@ -125,7 +125,7 @@ class LossNetworkModel(HostWithLossNetwork):
             generated = [*neighbours[:radius], restored, *neighbours[radius:]]
         clips = self.window.gt_window, torch.cat(generated, dim=1)
         joint: JointPass = self.net_t(
-            *shift_at_random(clips, self.options.random_shift),
+            *shift_at_random(clips, self.options.random_shift, flip=self.options.flips),
             radius=radius,
             bn_statistics=self.options.bn_statistics,
             fake=self.options.fake,

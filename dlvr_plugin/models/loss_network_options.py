@@ -23,12 +23,13 @@ class LossNetworkTrainOptions:
     """The ``train`` options that every model with a loss network T adds to its host model's options.
 
     Attributes:
-        optim_t: Optimizer for the loss network T.
+        optim_t: Optimizer for the loss network T. The default is Adam with the paper's learning rate of 1e-5, or 3e-5
+            as a tuned default of the bundled T.
         scheduler_t: Learning rate scheduler for T, which defaults to the generator's scheduler.
         init_t_iters: Number of initial iterations that train only T; they count toward total_iter.
     """
 
-    optim_t: Annotated[Mapping[str, Any], Built('optimizer')]
+    optim_t: Annotated[Mapping[str, Any], Built('optimizer')] | None = None
     scheduler_t: Annotated[Mapping[str, Any], Built('scheduler')] | None = field(default_factory=dict)
     init_t_iters: Annotated[int, NOT_NEGATIVE] = 0
 
@@ -44,6 +45,7 @@ class LossNetworkOptions:
             'per_sequence' computes them separately, as the paper's option files do.
         random_shift: Number of rows and columns to crop from T's input, at a random offset per iteration; 0 disables
             cropping, as in the paper, and 16 covers every alignment with T's strided convolutions uniformly.
+        flips: Whether the random shift also flips and transposes T's input at random.
         init_t_iters: Number of initial iterations that train only T, copied from ``train.init_t_iters``.
 
     Raises:
@@ -57,12 +59,15 @@ class LossNetworkOptions:
     fake: Fake = 'mixed'
     bn_statistics: Annotated[BNStatistics, _OTHER_STATISTICS] = 'joint'
     random_shift: Annotated[int, NOT_NEGATIVE] = 0
+    flips: bool = False
     init_t_iters: Annotated[int, NOT_NEGATIVE, NoOption()] = 0
 
     def __post_init__(self) -> None:
         values = {item.name: getattr(self, item.name) for item in fields(self)}
         check_arguments(type(self), {'init_t_iters': values.pop('init_t_iters')}, 'train')
         check_arguments(type(self), values, f'train.{self.section}')
+        if self.flips and not self.random_shift:
+            raise InvalidValueError(f'train.{self.section}.flips requires a random shift. Set random_shift: 16.')
 
     @property
     def radius(self) -> int:
@@ -92,8 +97,10 @@ class LossNetworkOptions:
             InvalidTypeError: If a value has the wrong type.
         """
         train = opt['train']
-        _require(opt, 'network_t', where='the options')
-        _require(train, 'optim_t', where='train')
+        if not opt.get('network_t'):  # missing, or ~
+            raise InvalidValueError(
+                'network_t is missing from the options, but the loss network T requires it. See docs/options.md.'
+            )
         if opt['network_t'].get('norm') == 'sync' and not opt.get('dist') and opt.get('num_gpu', 0) > 1:
             reject(
                 opt,
@@ -124,13 +131,6 @@ class LossNetworkOptions:
         for name in given:
             if name not in known:
                 raise InvalidValueError(f'train.{cls.section}.{name}: unknown option.{nearest(name, known)}')
-
-
-def _require(section: Mapping[str, Any], key: str, *, where: str) -> None:
-    if not section.get(key):  # missing, or ~
-        raise InvalidValueError(
-            f'{key} is missing from {where}, but the loss network T requires it. See docs/options.md.'
-        )
 
 
 def check_norm(norm: str | None, *, on_gpu: bool, where: str = 'network_t') -> None:

@@ -60,7 +60,14 @@ _ADDED_TO_LEARNED_LOSS = {
     '_custom_recipe': None,
     '_given': (),
 }
-_ADDED_TO_MATCHING_LOSS = {'random_shift': 0, 'flips': False, 'defaulted': ()}
+_ADDED_TO_MATCHING_LOSS = {
+    'random_shift': 0,
+    'flips': False,
+    'defaulted': (),
+    'antialiasing_weight': 0.0,
+    'full_scale': False,
+    'grid_period': 4,
+}
 _RANDOM_T_WIDTH = 32  # of the first layer in 0.4, which did not record whether T had started from the bundled weights
 
 

@@ -13,6 +13,7 @@ UNKNOWN_SETTINGS = (
 """The advice for a state that records neither the settings nor the options."""
 
 _DEFAULTS = {'random_shift': 0, 'flips': False}
+_OF_LEARNING_T_UP_TO_0_12 = {'lr': 1e-5, 'antialiasing_weight': 0.0, 'full_scale': False}
 _NUM_LAYERS = 4
 _UNCROPPED_METRICS = ('lpips', 'tlp', 'tof', 'warping_error', 'flicker', 'dists', 'vmaf')
 _DEFAULTS_UP_TO_0_11: dict[str, tuple[Any, Callable[[Mapping[str, Any]], Any]]] = {
@@ -44,7 +45,8 @@ def upgrade_defaults(state: Mapping[str, Any], *, is_script: bool = False) -> di
     Those states do not record their entry point. It is assumed to be BasicSR's script if that resumes them.
     """
     if 'defaults' in state:
-        return dict(state['defaults'])
+        # Since 0.13, this default depends on T's start, so loss_settings has it.
+        return {name: value for name, value in state['defaults'].items() if name != 'DiscriminativeSpaceLoss.lr'}
     options = found if isinstance(found := state.get('options'), Mapping) else {}
     defaults = {
         name: value
@@ -130,6 +132,11 @@ def upgrade_loss_settings(state: Mapping[str, Any], holders: Iterable[tuple[str,
             found[path]['layers'] = layers[:_NUM_LAYERS]
         if getattr(holder, 'has_bundled_t', False):
             found[path]['frozen_t'] = 'earlier'
+    given = {name for each in _sections_in(options) if each.get('train_t') for name in each}
+    earlier = {name: value for name, value in _OF_LEARNING_T_UP_TO_0_12.items() if name not in given}
+    for path in state.get('losses') or ():
+        if (owner := path.removesuffix('.learning')) != path:
+            found[owner] = {**earlier, **found.get(owner, {})}
     return found
 
 

@@ -84,6 +84,8 @@ train:
     fake: mixed
     bn_statistics: joint
     random_shift: 16
+  perceptual_opt:  # with random_shift, our best settings against the grid at 4x; the paper has neither
+    type: AntialiasingLoss
 
 logger:
   print_freq: 20

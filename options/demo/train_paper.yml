@@ -1,5 +1,7 @@
 # yaml-language-server: $schema=../schema.json
 # The demo: fine-tune edvr-s-pixel with the paper's method, on a much shorter schedule (docs/tutorial.md).
+# T starts from the bundled T, so the run gets its tuned defaults, which are our best measured settings and are not in
+# the paper (docs/train.md#skip-ts-initial-phase).
 name: demo_train_paper
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel
@@ -60,10 +62,6 @@ train:
     type: Adam
     lr: !!float 3e-4
     betas: [0.9, 0.99]
-  optim_t:
-    type: Adam
-    lr: !!float 1e-5
-    betas: [0.9, 0.99]
   scheduler:  # for G; counts from the start of alternating training
     type: CosineAnnealingRestartLR
     periods: [320]
@@ -78,8 +76,6 @@ train:
   warmup_iter: 10
   pixel_opt:
     type: HuberLoss
-  discriminative_opt:
-    random_shift: 16  # not in the paper; it prevents a grid
 
 val:
   val_freq: 200

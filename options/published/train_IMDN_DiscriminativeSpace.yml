@@ -75,6 +75,8 @@ train:
     delta: 0.01
     radius: 1
     random_shift: 16
+  perceptual_opt:  # with random_shift, our best settings against the grid at 4x; the paper has neither
+    type: AntialiasingLoss
 
 logger:
   print_freq: 50

@@ -241,12 +241,16 @@ def test_build_model_rejects_invalid_options(change, message):
 
 
 @pytest.mark.parametrize('train', [{}, {'optim_t': None}])
-def test_missing_optim_t_is_reported(train):
+def test_missing_optim_t_is_the_papers(train):
     opt = model_options()
     del opt['train']['optim_t']
     opt['train'].update(train)
-    with pytest.raises(ValueError, match='optim_t is missing'):
-        build_model(opt)
+    optimizer = build_model(opt).optimizer_t
+    assert (type(optimizer), optimizer.defaults['lr'], optimizer.defaults['betas']) == (
+        torch.optim.Adam,
+        1e-5,
+        (0.9, 0.99),
+    )
 
 
 @pytest.mark.parametrize(

@@ -3,6 +3,8 @@
 All terms take clips (B, T, C, H, W) in [0, 1], and optional non-negative pixel weights of the same shape.
 """
 
+from functools import partial
+
 import torch
 import torch.nn.functional as F
 from torch import Tensor
@@ -21,6 +23,22 @@ _FEW_PIXELS = 15**2  # the Laplacian of the smallest accepted frame
 _LEAST_COVERAGE = 0.01  # less than one known pixel contributes to the blur
 _LARGEST_CORRECTION = 2  # for missing pairs of pixels; a larger factor would mainly amplify the sampling noise
 _WINDOW = 4  # cells per side
+
+
+def antialiasing_terms(
+    output: Tensor, target: Tensor, period: int, fidelity: float = 1.0, grid: float = 10.0, alias: float = 4.0
+) -> Tensor:
+    """Return the weighted sum of the three terms. The default weights suit an averaged L1 loss of weight 1."""
+    terms = (
+        (fidelity * COARSE_SCALE, coarse_error),
+        (grid, partial(local_grid_penalty, period=period)),
+        (alias, partial(alias_penalty, period=period)),
+    )
+    total = output.new_zeros(())
+    for factor, term in terms:
+        if isinstance(factor, Tensor) or factor:  # comparing a tensor would wait for the GPU
+            total = total + factor * term(output, target).mean()
+    return total
 
 
 def coarse_error(output: Tensor, target: Tensor, weight: Tensor | None = None) -> Tensor:

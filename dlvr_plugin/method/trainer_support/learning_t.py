@@ -1,6 +1,7 @@
 """The paper's alternating step inside one call, for ``DiscriminativeSpaceLoss(train_t=True)``."""
 
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any
 
 import torch
@@ -17,6 +18,8 @@ from dlvr_plugin.method.trainer_support.recomputation import compute_once
 from dlvr_plugin.method.trainer_support.self_training_t import BETAS, SelfTrainingT, split_like
 
 _WORSE_THAN_CHANCE = 1.5  # an untrained T has a loss of about 2 ln 2 = 1.39
+_Match = Callable[[JointPass], Tensor]
+_Penalty = Callable[[Tensor, Tensor], Tensor | float]
 
 
 class LearningT(SelfTrainingLoss):
@@ -69,7 +72,7 @@ class LearningT(SelfTrainingLoss):
         return self._precision(frames.dtype)
 
     def forward(
-        self, output: Tensor, gt: Tensor, *, match: Callable[[JointPass], Tensor], shift: int, flip: bool
+        self, output: Tensor, gt: Tensor, *, match: _Match, penalty: _Penalty, shift: int, flip: bool
     ) -> Tensor:
         """Return the generator's loss, and update T on the same pass.
 
@@ -77,20 +80,23 @@ class LearningT(SelfTrainingLoss):
             output: The restored frames (B, T - 2N, C, H, W) that have a full window.
             gt: The ground truth (B, T, C, H, W).
             match: Computes the generator's loss from T's features.
+            penalty: Computes a further term of that loss from the uncropped ``output`` and ``gt``.
             shift: Number of rows and columns to crop at a random offset.
             flip: Whether to also flip the frames at random.
         """
         dtype = self.follow(output)
+        step = partial(self._step, match=match, penalty=penalty, shift=shift, flip=flip)
         with autocast_disabled(output.device):
-            return compute_once(self, lambda: self._step(output.to(dtype), gt.to(dtype), match, shift, flip), [output])
+            return compute_once(self, lambda: step(output.to(dtype), gt.to(dtype)), [output])
 
-    def _step(self, output: Tensor, gt: Tensor, match: Callable[[JointPass], Tensor], shift: int, flip: bool) -> Tensor:
+    def _step(self, output: Tensor, gt: Tensor, *, match: _Match, penalty: _Penalty, shift: int, flip: bool) -> Tensor:
         learner, radius = self.learner, (gt.shape[1] - output.shape[1]) // 2
         learner.follow_network()
         is_first = learner.is_untrained
         if is_first and not radius:
             _reset_misled_classifier(self.net_t, output, gt, self.bn_statistics)
         learner.synchronize()
+        added = penalty(output, gt)
         if flip:
             output, gt = crop_and_flip((output, gt), learner.next_offsets, shift)
         elif shift:
@@ -114,7 +120,7 @@ class LearningT(SelfTrainingLoss):
             buffer.copy_(values)
         if is_first and after.isfinite().all():
             settle_statistics(self.net_t)
-        return loss * is_matched if self.init_t_iters else loss
+        return (loss + added) * is_matched if self.init_t_iters else loss + added
 
 
 @torch.no_grad()

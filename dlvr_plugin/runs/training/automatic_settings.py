@@ -5,15 +5,20 @@ have another name also use this module, so it does not import BasicSR.
 """
 
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
 from dlvr_plugin.core.basicsr_api import get_logger, hash_source
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.stock_functions import stock_hash
+from dlvr_plugin.core.typed_values import as_yaml
 from dlvr_plugin.core.wrappers import Function, wrap
 from dlvr_plugin.method.frames.inputs import MIN_SIZE
+from dlvr_plugin.method.frames.random_shift import fitting_shift
+from dlvr_plugin.method.paper.bundled_t import TUNED_RATE, is_bundled
 from dlvr_plugin.method.recipes.builtin import SETTINGS
+from dlvr_plugin.method.trainer_support.self_training_t import BETAS
 from dlvr_plugin.options.yaml_reader import dotted, value_at
 from dlvr_plugin.runs.checks.conflicts.setup import PIXEL_LOSSES, Loss, Setup, number
 from dlvr_plugin.runs.checks.conflicts.weights import FEATURE_LOSSES, derive_feature_weight
@@ -35,7 +40,10 @@ def apply_automatic_settings(model: Any, *, uses_plugin: bool) -> None:
             with suppress(CheckpointError):  # a fork may save its states in another format
                 state = read_checkpoint(file)
             model.automatic_settings = upgrade_automatic_settings(state, model.opt, names)
+        if setup.is_a('DiscriminativeSpaceModel') and _tune_bundled_t(model, setup):
+            setup = Setup(model.opt, type(model))
         _drop_ignored_arguments(features)
+        _avoid_second_antialiasing(setup, features)
         _fit_grid_period(model, setup)
         _fit_antialiasing_weight(model, setup)
         _fit_feature_weights(model, setup, features)
@@ -68,12 +76,47 @@ def _drop_ignored_arguments(features: list[Loss]) -> None:
             loss.section.pop(name, None)
 
 
+def _has_antialiasing(setup: Setup) -> bool:
+    return any(each.kind in ('AntialiasingLoss', 'LearnedPerceptualLoss') for each in setup.losses.values())
+
+
+def _tune_bundled_t(model: Any, setup: Setup) -> bool:
+    """Give the model the tuned defaults of ``DiscriminativeSpaceLoss``. Return True if they apply."""
+    train, file = model.opt['train'], setup.path('pretrain_network_t')
+    given = train.get('discriminative_opt') or {}
+    if given.get('random_shift') == 0 or not choose(model, 'tunes_bundled_t', bool(file) and is_bundled(file)):
+        return False
+    side = number(value_at(setup.opt, ('datasets', 'train', 'gt_size')), 64)
+    shift = given.get('random_shift') or fitting_shift(int(side), MIN_SIZE)
+    matching = {
+        k: x for k, x in {'random_shift': shift, 'flips': shift > 0, 'full_scale': True}.items() if k not in given
+    }
+    model.options = replace(model.options, **matching)
+    sections: dict[str, Any] = (
+        {} if train.get('optim_t') else {'optim_t': {'type': 'Adam', 'lr': TUNED_RATE, 'betas': [*BETAS]}}
+    )
+    if 'perceptual_opt' not in train and not _has_antialiasing(setup):
+        sections['perceptual_opt'] = {'type': 'AntialiasingLoss'}
+    train.update(sections)
+    if chosen := sections | ({'discriminative_opt': matching} if matching else {}):
+        get_logger().info(
+            f'train gets the tuned defaults of the bundled T, which are not in the paper: {as_yaml(chosen)}'
+        )
+    return True
+
+
+def _avoid_second_antialiasing(setup: Setup, features: list[Loss]) -> None:
+    for loss in features if _has_antialiasing(setup) else ():
+        if loss.leaves_default('antialiasing_weight') and loss.arguments['train_t']:
+            _set_default(loss, 'antialiasing_weight', 0.0, 'because another loss contains these terms')
+
+
 def _fit_grid_period(model: Any, setup: Setup) -> None:
     scale = number(setup.opt.get('scale'))
     if scale in range(1, MIN_SIZE + 1) and SETTINGS['grid_period'] % scale:
         period = choose(model, 'grid_period', int(scale))
         for loss in setup.losses.values():
-            if loss.leaves_default('grid_period'):
+            if loss.leaves_default('grid_period') and (not loss.idle_defaults or 'antialiasing_weight' in loss.section):
                 _set_default(loss, 'grid_period', period, 'which is the scale')
 
 

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 
 from dlvr_plugin.core.known_code import is_known_code
 from dlvr_plugin.core.mistakes import Check
+from dlvr_plugin.losses.discriminative_space_loss import LEARNING_DEFAULTS
 from dlvr_plugin.losses.loss_lookup import find_loss
 from dlvr_plugin.options.yaml_reader import KeyPath, Problem, typed_sections, value_at
 
@@ -23,7 +24,6 @@ _TRAINING_METHODS = (
 PIXEL_LOSSES = ('L1Loss', 'MSELoss', 'CharbonnierLoss', 'PSNRLoss')
 """The names of the pixel losses of BasicSR and its forks."""
 _GAN_MODELS = ('SRGANModel', 'VideoRecurrentGANModel', 'HiFaceGANModel')
-_OF_LEARNING_T = ('lr', 'bn_statistics', 'init_t_iters', 'synchronize')
 _LONGEST_TRIAL = 500  # iterations; the recommended fine-tuning has 800
 
 
@@ -58,7 +58,7 @@ class Loss(NamedTuple):
         """The defaults of the arguments that have no effect because T is frozen, or an empty dict."""
         if self.kind != 'DiscriminativeSpaceLoss' or not is_own(self.cls.__init__) or self.arguments['train_t']:
             return {}
-        return {name: inspect.signature(self.cls).parameters[name].default for name in _OF_LEARNING_T}
+        return LEARNING_DEFAULTS
 
     def leaves_default(self, name: str) -> bool:
         """Return True if an argument has the plugin's default. A subclass's constructor may pass its own value."""
