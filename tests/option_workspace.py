@@ -67,8 +67,8 @@ def make_workspace(root):
         make_lq(root / 'datasets/Vid4/GT', root / f'datasets/Vid4/{degradation}x4', degradation)
     for part in ('GT', 'input'):
         make_lmdb(root / 'datasets/DVD/train' / part, root / f'datasets/DVD/train_{part}.lmdb')
-    for part in ('train', 'val'):
-        (root / 'datasets/edvr_s/deblur' / part).mkdir(parents=True)
+    for part in ('edvr_s/deblur/train', 'edvr_s/deblur/val', 'benchmark'):
+        (root / 'datasets' / part).mkdir(parents=True)
     for target, source in {
         'small': 'train_sharp',
         'small_BIx4': 'train_sharp_bicubic/X4',
@@ -94,7 +94,7 @@ def make_workspace(root):
     for name, part in {
         'demo_textures': 'GT',
         'edvr_s/val_crops': 'GT',
-        'edvr_s/DAVIS_val': 'GT',
+        'benchmark/DAVIS': 'GT',
         'edvr_s/deblur/val/gt': 'GT',
         'edvr_s/deblur/val/lq': 'input',
         'small_test': 'GT',
@@ -115,10 +115,8 @@ def add_basicvsr_caches(root):
     np.save(cached / 'features.npy', np.zeros((3, 36, 36, 131), np.float16))
     np.save(cached / 'gt.npy', np.zeros((3, 144, 144, 3), np.uint8))
     np.save(cached / 'restored.npy', np.zeros((3, 144, 144, 3), np.float16))
-    (root / 'datasets/benchmark/video/train').mkdir(parents=True)
     (root / 'datasets/basicvsr_zoo').mkdir()
-    zoo_caches = ('basicvsr_zoo/cache', 'basicvsr_zoo/DAVIS_val_cache')
-    for name in ('paper_clips_cache', 'Vid4_cache', *zoo_caches, 'benchmark/video/train/input'):
+    for name in ('basicvsr_zoo/cache', 'benchmark/DAVIS_cache'):
         (root / 'datasets' / name).symlink_to(cached.parent)
     (root / 'datasets/clean_clips_long').symlink_to(root / 'datasets/REDS/train_sharp')
 

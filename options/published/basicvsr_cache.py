@@ -111,6 +111,7 @@ class CachedBasicVSRDataset(Dataset):
     ``restored: true``, the inputs are the generator's cached outputs. With ``by_length: true``, a clip is drawn once
     per possible first frame, so that long clips count more. ``repeats`` maps the names of clips to further factors.
     With ``lq_frames: middle``, the input is only the center frame, as a single-image model expects.
+    ``gt_frames: middle`` does the same for the ground truth.
     """
 
     def __init__(self, opt: dict[str, Any]) -> None:
@@ -148,7 +149,8 @@ class CachedBasicVSRDataset(Dataset):
         if self.opt.get('restored'):
             lq = _open(self.clips[index] / RESTORED)[large]
         lq, gt = (torch.from_numpy(each.astype(np.float32)).permute(0, 3, 1, 2) for each in (lq, gt))
-        return {'lq': lq[len(lq) // 2] if self.opt.get('lq_frames') == 'middle' else lq, 'gt': gt / 255}
+        clips = {'lq': lq, 'gt': gt / 255}
+        return {key: x[len(x) // 2] if self.opt.get(f'{key}_frames') == 'middle' else x for key, x in clips.items()}
 
 
 @dataclass(frozen=True, kw_only=True)

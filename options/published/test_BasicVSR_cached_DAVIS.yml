@@ -13,8 +13,8 @@ datasets:
   test:
     name: DAVIS
     type: CachedBasicVSRTestDataset
-    dataroot_gt: datasets/basicvsr_zoo/DAVIS_val
-    cache: datasets/basicvsr_zoo/DAVIS_val_cache
+    dataroot_gt: datasets/benchmark/DAVIS
+    cache: datasets/benchmark/DAVIS_cache
     degradation: BI
     num_frame: 1
 

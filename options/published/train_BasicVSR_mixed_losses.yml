@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../schema.json
 # Fine-tune the official BasicVSR's reconstruction layers in a stock model, with the paper's losses and the bundled T.
 # The data and the cached features are those of train_BasicVSR_zoo_replication.yml.
-# Run it with: python scripts/benchmarks/quality/mixing.py basicvsr defaults
+# Run it with: python scripts/benchmarks/quality/run.py short_basicvsr 'Frozen T'
 name: train_BasicVSR_mixed_losses
 imports: [options/published/basicvsr_cache.py]
 model_type: SRModel

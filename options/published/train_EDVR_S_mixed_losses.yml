@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
 # Fine-tune all layers of edvr-s-pixel in the stock EDVRModel, with the paper's losses and the bundled T.
-# Run it with: python scripts/benchmarks/quality/mixing.py edvr defaults
+# Run it with: python scripts/benchmarks/quality/run.py short_edvr 'Frozen T'
 name: train_EDVR_S_mixed_losses
 model_type: EDVRModel
 scale: 4

@@ -2,7 +2,7 @@
 # Fine-tune all layers of edvr-s-pixel with the loss and optimizer settings of the paper, as in
 # options/train/EDVR/train_EDVR_M_x4_SR_REDS4_DiscriminativeSpace.yml. The generator and the dataset are smaller, the
 # crops have 64 pixels instead of 128, and T's initial phase has 20,000 iterations instead of 100,000.
-# Run it with: python scripts/bundled_model/edvr_s/paper_losses.py replication
+# Run it with: python scripts/benchmarks/quality/run.py models_edvr edvr-s-replication
 name: train_EDVR_S_replication
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel
@@ -31,7 +31,7 @@ datasets:
   val:
     name: DAVIS
     type: ClipTestDataset
-    dataroot_gt: datasets/edvr_s/DAVIS_val
+    dataroot_gt: datasets/benchmark/DAVIS
     degradation: BI
     num_frame: 5
     padding: reflection_circle

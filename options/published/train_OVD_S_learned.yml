@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
 # Fine-tune a small OVD for deblurring with LearnedPerceptualLoss.
-# Run it with: python scripts/bundled_model/edvr_s/build_model.py ovd-s-learned
+# Run it with: python scripts/benchmarks/quality/run.py deblurring
 name: train_OVD_S_learned
 model_type: VideoRecurrentModel
 scale: 1

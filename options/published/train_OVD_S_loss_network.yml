@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
 # Train only a loss network T for deblurring, on the output of ovd-s-pixel. It starts from the bundled T.
-# Run it with: python scripts/benchmarks/quality/mixing.py ovd
+# Run it with: python scripts/benchmarks/quality/run.py deblurring 'Frozen T, trained for deblurring'
 name: train_OVD_S_loss_network
 model_type: DiscriminativeSpaceModel
 host_model: VideoRecurrentModel

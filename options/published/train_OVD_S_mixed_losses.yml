@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
 # Fine-tune ovd-s-pixel for deblurring in the stock VideoRecurrentModel, with the paper's losses and the bundled T.
-# Run it with: python scripts/benchmarks/quality/mixing.py ovd defaults
+# Run it with: python scripts/benchmarks/quality/run.py deblurring 'Frozen T'
 name: train_OVD_S_mixed_losses
 model_type: VideoRecurrentModel
 scale: 1

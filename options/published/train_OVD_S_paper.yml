@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
 # Fine-tune a small OVD for deblurring with the paper's method on a short schedule.
-# Run it with: python scripts/bundled_model/edvr_s/build_model.py ovd-s-paper
+# Run it with: python scripts/benchmarks/quality/run.py deblurring
 name: train_OVD_S_paper
 model_type: DiscriminativeSpaceModel
 host_model: VideoRecurrentModel

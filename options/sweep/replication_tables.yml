@@ -46,5 +46,5 @@ measure:
   options:
     datasets.test:
       name: Vid4
-      dataroot_gt: datasets/benchmark/whole_clips/sources/Vid4
-      cache: datasets/basicvsr_zoo/Vid4_cache
+      dataroot_gt: datasets/benchmark/Vid4
+      cache: datasets/benchmark/Vid4_cache

@@ -14,10 +14,9 @@ from dlvr_plugin.weights.model_zoo import BASICVSR, fetch_model
 sys.path.append(str(Path(__file__).parents[1] / 'benchmarks' / 'quality'))
 from cache_basicvsr import cache_clips
 from clean_photos import MANIFEST
-from downloads import OTHER_SOURCES, SHIPPABLE, fetch_listed
+from downloads import SHIPPABLE, fetch_listed
 
 DATA = Path('datasets/basicvsr_zoo')
-VALIDATION_CLIPS = DATA / 'DAVIS_val'
 
 
 def prepare_training(host: str) -> None:
@@ -32,14 +31,3 @@ def prepare_training(host: str) -> None:
         make_clips(DATA / 'train', DATA / 'filmed', (6, 10, 16, 30), (224, 256), speeds=(1, 0.3, 2, 4, 0, 0.6, 3))
     for part in ('filmed', 'real'):
         cache_clips(official, DATA / part, DATA / 'cache')
-
-
-def fetch_validation(host: str) -> None:
-    """Download five DAVIS clips, unless they are complete."""
-    fetch_listed(yaml.safe_load(OTHER_SOURCES.read_bytes())['sources'], DATA, host, [VALIDATION_CLIPS])
-
-
-def prepare_validation(host: str) -> None:
-    """Download the validation clips, and cache their features."""
-    fetch_validation(host)
-    cache_clips(fetch_model(BASICVSR), VALIDATION_CLIPS, DATA / 'DAVIS_val_cache')

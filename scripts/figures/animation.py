@@ -5,7 +5,7 @@ from pathlib import Path
 
 import cv2
 import numpy as np
-from PIL import Image, ImageSequence
+from PIL import Image
 
 from dlvr_plugin.data.clips.images import draw_label
 
@@ -26,12 +26,6 @@ def below_label(title: str, images: np.ndarray) -> list[np.ndarray]:
     label = draw_label(title, 26)
     label = np.pad(label, ((0, 0), (0, images.shape[2] - label.shape[1]), (0, 0)), 'edge')
     return [np.vstack((label, each)) for each in images]
-
-
-def read_animation(file: Path) -> np.ndarray:
-    """Return the BGR images (T, h, w, 3) of an animation."""
-    with Image.open(file) as animation:
-        return np.stack([np.array(each.convert('RGB'))[..., ::-1] for each in ImageSequence.Iterator(animation)])
 
 
 def write_animation(file: Path, images: Iterable[np.ndarray]) -> None:

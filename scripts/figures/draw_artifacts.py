@@ -1,7 +1,6 @@
 """Generate artifacts.webp, the glossary's picture of the artifacts, with the foliage and the text of draw_details.py.
 
-The two grids come from checkpoints that were not kept, so files in this folder preserve their crops.
-edvr_s_replication_grid.png is from net_g_25000.pth of scripts/bundled_model/edvr_s/paper_losses.py replication.
+The two grids and the fringes come from checkpoints that were not kept, so files in this folder preserve their crops.
 """
 
 import argparse
@@ -10,7 +9,7 @@ from pathlib import Path
 
 import cv2
 import numpy as np
-from animation import below_label, read_animation
+from animation import below_label
 from draw_details import FIGURES, REGIONS, read_truth, restored
 
 from dlvr_plugin.basicsr_integration import apply_patches
@@ -26,12 +25,9 @@ def magnified(crop: np.ndarray, zoom: int = 4) -> np.ndarray:
     return crop.round().clip(0, 255).astype(np.uint8).repeat(zoom, 0).repeat(zoom, 1)
 
 
-def preserved_grids() -> dict[str, np.ndarray]:
-    """Return the panels of the foliage with each of the two grids."""
-    orange = magnified(cv2.imread(str(Path(__file__).with_name('edvr_s_replication_grid.png'))))
-    columns = read_animation(Path(__file__).with_name('edvr_s_joint.webp'))  # at 200% zoom, with the foliage on top
-    pink = magnified(columns[len(columns) // 2], 2)[: len(orange)]
-    return {'Grid, in orange and teal': orange, 'Grid, in pink and green': pink}
+def preserved(name: str) -> np.ndarray:
+    """Return the panel of a crop in this folder."""
+    return magnified(cv2.imread(str(Path(__file__).with_name(f'{name}.png'))))
 
 
 def labelled_row(panels: dict[str, np.ndarray]) -> np.ndarray:
@@ -41,9 +37,7 @@ def labelled_row(panels: dict[str, np.ndarray]) -> np.ndarray:
 
 def main() -> None:
     """Write the picture to docs/images."""
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument('fringes', help='git show abe09a23:dlvr_plugin/inference/bundled/phone.safetensors writes it')
-    args = parser.parse_args()
+    argparse.ArgumentParser(description=__doc__).parse_args()
     apply_patches()
     clip = read_truth()
     middle = len(clip) // 2
@@ -57,10 +51,14 @@ def main() -> None:
         'Blur': panel('edvr-s-pixel', FOLIAGE),
         'Strokes': panel('edvr-s-paper', FOLIAGE),
     }
-    second_row = {'Mosaic': panel('edvr-s-learned', FOLIAGE), **preserved_grids()}
+    second_row = {
+        'Mosaic': panel('edvr-s-learned', FOLIAGE),
+        'Grid, in orange and teal': preserved('orange_grid'),
+        'Grid, in pink and green': preserved('pink_grid'),
+    }
     third_row = {
         'Ground truth': magnified(text),
-        'Colored fringes': panel(args.fringes, TEXT),
+        'Colored fringes': preserved('fringes'),
         'Grain, simulated': magnified(text + np.random.default_rng(0).normal(0, GRAIN, (*text.shape[:2], 1))),
         'Color cast, simulated': magnified(text + CAST),
     }

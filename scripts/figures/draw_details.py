@@ -1,7 +1,7 @@
 """Generate an animation of foliage, faces and text in consecutive frames, with one column per model.
 
-The clip is 020 of REDS4 (Nah et al., CC BY 4.0), which the tests on whole clips download. A WebP file in place of a
-model contains finished crops. edvr_s_joint.webp preserves the crops of a run whose weights were not kept.
+The clip is 020 of REDS4 (Nah et al., CC BY 4.0), which scripts/benchmarks/quality/run.py downloads. That script
+also writes the weights of its runs.
 """
 
 import argparse
@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import numpy as np
-from animation import below_label, read_animation, tracked_crops, write_animation
+from animation import below_label, tracked_crops, write_animation
 
 from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.core.command import exit_code_of
@@ -23,8 +23,8 @@ from dlvr_plugin.tools.engine.model_files import load_model
 from dlvr_plugin.weights.model_zoo import resolve_weights
 
 sys.path.append(str(Path(__file__).parents[1] / 'benchmarks' / 'quality'))
+from downloads import SETS
 from sheets import to_images, to_tensor
-from whole_clips import SETS
 
 FIGURES = Path(__file__).resolve().parents[2] / 'docs/images'  # the only folder whose files are replaced
 FRAMES, CONTEXT = (87, 96), 2  # the outer frames are only input
@@ -48,14 +48,14 @@ def column_of(frames: Sequence[np.ndarray], truth: np.ndarray) -> np.ndarray:
 
 def read_truth() -> np.ndarray:
     """Return the ground-truth frames (T, h, w, 3) in BGR."""
-    return np.stack(list(ClipReader(SETS['REDS'].source).read_frames('020', *FRAMES)))
+    return np.stack(list(ClipReader(SETS / 'REDS').read_frames('020', *FRAMES)))
 
 
 def main() -> None:
     """Write the animation."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('out', type=Path, help='the WebP file')
-    parser.add_argument('models', nargs='+', metavar='TITLE=MODEL', help='a model name, a checkpoint or a WebP file')
+    parser.add_argument('models', nargs='+', metavar='TITLE=MODEL', help='a model name or a checkpoint')
     args = parser.parse_args()
     if args.out.exists() and args.out.resolve().parent != FIGURES:
         parser.error(f'{args.out} already exists. Choose another name.')
@@ -64,8 +64,7 @@ def main() -> None:
     apply_patches()
     truth, columns = read_truth(), []
     for title, _, model in (each.partition('=') for each in args.models):
-        crops = read_animation(Path(model)) if model.endswith('.webp') else column_of(restored(model, truth), truth)
-        columns.append(below_label(title, crops))
+        columns.append(below_label(title, column_of(restored(model, truth), truth)))
     columns.append(below_label('Ground truth', column_of(truth, truth)))
     write_animation(args.out, map(line_up, zip(*columns, strict=True)))
 

@@ -1,6 +1,6 @@
 """Generate training.png, the curves of a healthy run of the paper's method, from the stored results.
 
-The run is edvr-s-replication. scripts/bundled_model/edvr_s/paper_losses.py replication writes both CSV files.
+The run is edvr-s-replication. scripts/benchmarks/quality/run.py checkpoints_edvr writes both CSV files.
 """
 
 import argparse
@@ -17,8 +17,7 @@ from dlvr_plugin.tools.report.figure_style import figure_style, line_style, new_
 
 sys.path.append(str(Path(__file__).parents[1] / 'benchmarks' / 'quality'))
 from doc_tables import RESULTS
-from tables import Row, grouped, read_csv
-from tasks import START
+from tables import START, Row, grouped, read_csv
 
 FIGURE = Path(__file__).resolve().parents[2] / 'docs/images/training.png'
 PANELS = {
@@ -69,7 +68,7 @@ def draw(losses: Sequence[Row], scores: Sequence[Row]) -> Figure:
 def main() -> None:
     """Write the figure to docs/images."""
     argparse.ArgumentParser(description=__doc__).parse_args()
-    losses, scores = (read_csv(RESULTS / f'paper_losses/{name}.csv') for name in ('replication_losses', 'replication'))
+    losses, scores = (read_csv(RESULTS / f'checkpoints_edvr{suffix}.csv') for suffix in ('_losses', ''))
     print(f'Saved {save_figure(draw(losses, scores), FIGURE, dpi=150)[0]}.')
 
 

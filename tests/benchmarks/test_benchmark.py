@@ -1,10 +1,7 @@
-"""The benchmark's data split and scores, and a run of its command on generated images and random weights."""
+"""The benchmark's tables, and runs of its command on generated clips."""
 
 import os
-import runpy
 import shutil
-from types import SimpleNamespace
-from unittest.mock import patch
 
 import cv2
 import numpy as np
@@ -12,108 +9,123 @@ import pytest
 import torch
 import yaml
 from basicsr.metrics import calculate_psnr
-from basicsr.utils.registry import ARCH_REGISTRY
-from safetensors.torch import load_file, save_file
+from safetensors.torch import load_file
 
-from dlvr_plugin.metrics import METRICS
-from dlvr_plugin.metrics.dists import DistsNetwork, dists
-from dlvr_plugin.metrics.frames import Frame
+from dlvr_plugin import load_network
+from dlvr_plugin.metrics.dists import DistsNetwork
 from tests.benchmarks.scripts import QUALITY, import_script
 from tests.conftest import make_clip
 from tests.helpers import REPOSITORY, save_backbone
 from tests.warm_python import run_python
 
-dino, scores, tables = map(import_script, ('dino', 'scores', 'tables'))
+experiments, tables = map(import_script, ('experiments', 'tables'))
+RESULTS = QUALITY / 'results'
 
-OFFLINE_TRANSFORMERS = """
-import torch, types
-class AutoModel(torch.nn.Module):
-    from_pretrained = classmethod(lambda cls, *args, **kwargs: cls())
-    def forward(self, pixel_values):
-        return types.SimpleNamespace(pooler_output=pixel_values.flatten(1))
+# The command without its downloads.
+OFFLINE = """
+import runpy, sys
+sys.path[:0] = ['scripts/benchmarks/quality']
+import downloads, training
+downloads.build = lambda *_: None
+training.write_clips.__defaults__ = (2,)
+sys.argv[0] = 'run.py'
+runpy.run_path('scripts/benchmarks/quality/run.py', run_name='__main__')
 """
 
 
-@pytest.fixture
-def pixel_tokens(monkeypatch):
-    monkeypatch.setattr(
-        dino, 'load_dino', lambda: lambda pixel_values: SimpleNamespace(pooler_output=pixel_values.flatten(1))
-    )
+def row(method, seed=0, **scores):
+    others = dict.fromkeys(('lpips', 'dists', 'psnr', 'tof', 'grid', 'mosaic'), 1)
+    return {'set': 'Vid4', 'method': method, 'seed': seed, **others, **scores}
 
 
-def test_no_image_or_scene_is_in_two_sets():
+def test_no_image_is_in_two_sets():
     photos_of = import_script('clean_photos').photos_of
-    manifests = [
-        yaml.safe_load((QUALITY / name).read_bytes())['sources']
-        for name in ('clean_photos.yml', 'sources.yml', '../../bundled_model/basicvsr_clips.yml')
-    ]
-    photos = [photo for each in manifests for photo in photos_of(each)]
+    manifests = ('clean_photos.yml', 'sources.yml', '../../bundled_model/basicvsr_clips.yml')
+    photos = [x for name in manifests for x in photos_of(yaml.safe_load((QUALITY / name).read_bytes())['sources'])]
     assert len({photo.sha256 for photo in photos}) == len(photos)
-    train, val = (
-        {x.remote.split('/')[-2] for x in photos if x.output.startswith(f'DAVIS_{p}')} for p in ('train', 'val')
-    )
-    assert (len(train), len(val), train & val) == (15, 5, set())
 
 
-def test_dino_distance_is_the_mean_over_tiles(pixel_tokens):
-    truth, image = np.random.default_rng(0).integers(0, 256, (2, 182, 364, 3), np.uint8)
-    image[:, :182] = truth[:, :182]
-    a, b = (((x[:, 182:, ::-1] / 255 - [0.485, 0.456, 0.406]) / [0.229, 0.224, 0.225]).ravel() for x in (image, truth))
-    expected = (1 - a @ b / np.linalg.norm(a) / np.linalg.norm(b)) / 2
-    assert dino.dino_distance(Frame(image), Frame(truth)) == pytest.approx(expected, abs=1e-4)
+def test_change_table_compares_each_seed_with_the_starting_model():
+    rows = [
+        row('Starting model', lpips=0.2, psnr=25),
+        *(row('Ours', i, lpips=0.16 - 0.02 * i, psnr=24.5) for i in range(3)),
+    ]
+    start, ours = (line.split(' | ') for line in tables.change_table(rows).splitlines()[2:])
+    assert start[2:5] == ['0.200', '1.000', '25.00']
+    assert ours[2:5] == ['-30 ±25%', '+0 ±0%', '-0.50 ±0.00']  # of 20%, 30% and 40%: 4.303 * 10 / sqrt(3)
 
 
-def test_scores_use_the_documented_frames_of_each_clip(tmp_path, pixel_tokens):
-    for seed, folder in enumerate(('gt', 'restored')):
-        for length in (4, 5):
-            make_clip(tmp_path / folder / str(length), length, (80, 80), seed=seed)
+def test_search_chooses_the_best_lpips_within_the_psnr_limit():
+    runs = {'A x 0.33': (0.3, 29.9), 'A x 1': (0.2, 29.3), 'A x 3': (0.1, 29.1), 'B x 1': (0.3, 29), 'B x 3': (0.2, 28)}
+    rows = [row('Starting model', psnr=30), *(row(name, lpips=x, psnr=y) for name, (x, y) in runs.items())]
+    assert tables.chosen_weights(rows) == ['A x 1', 'B x 1']
 
-    def mean(metric, frames):
-        def pair(clip, index):
-            return [cv2.imread(str(sorted((tmp_path / x / clip).iterdir())[index])) for x in ('restored', 'gt')]
 
-        return pytest.approx(np.mean([np.mean([metric(*pair(c, i)) for i in each]) for c, each in frames.items()]))
+def test_search_varies_all_weights_of_a_row_on_the_validation_clips(monkeypatch):
+    monkeypatch.chdir(REPOSITORY)
+    table = experiments.read_table('losses').only(['VGG16 and GAN'])
+    search, full = table.search(), table.rows['VGG16 and GAN'].options_for(0)['train']
+    train = search.rows['VGG16 and GAN x 3'].options_for(0)['train']
+    assert (search.sets, train['total_iter']) == (['DAVIS'], full['total_iter'] // 4)
+    assert (train['perceptual_opt']['perceptual_weight'], train['gan_opt']['loss_weight']) == pytest.approx((3, 0.3))
+    assert train['ema_decay'] ** train['total_iter'] < 0.01
 
-    networks = {name: METRICS[name].weights.load(random_weights=True) for name in ('lpips', 'dists')}
-    with patch.dict(METRICS):
-        (found,) = scores.score_set(tmp_path / 'gt', [tmp_path / 'restored'], networks, tmp_path / 'journal')
-    assert found['psnr'] == mean(lambda a, b: calculate_psnr(a, b, 8), {'4': (1, 2), '5': (1, 2, 3)})
-    assert found['dists'] == mean(lambda a, b: dists(a, b, random_weights=True), {'4': (1, 2), '5': (2,)})
-    assert set(found) == set(tables.COLUMNS) - {'minutes', 'psnr_y', 'chroma_noise', 'color_drift'}
+
+@pytest.mark.parametrize('file', sorted(RESULTS.glob('*.csv')), ids=lambda file: file.stem)
+def test_stored_scores_belong_to_rows_of_their_table(file):
+    table = experiments.read_table(file.stem.removesuffix('_ratings').removesuffix('_losses'))
+    labels = {*table.rows, *(f'{label} {i}' for label, each in table.rows.items() for i in each.checkpoints)}
+    for each in tables.read_csv(file):
+        assert {each.get('method'), each.get('rival')} - {None} <= labels
+        assert each.get('set', table.sets[0]) in table.sets
+
+
+@pytest.fixture
+def run(tmp_path):
+    for folder in ('scripts/benchmarks/quality', 'scripts/bundled_model', 'options/published'):
+        shutil.copytree(REPOSITORY / folder, tmp_path / folder)
+    save_backbone(tmp_path / 'alex.pth')
+    torch.save(DistsNetwork().state_dict(), tmp_path / 'vgg.pth')
+
+    def run(table, *words, **changes):
+        plan = {table: experiments.PLAN[table] | changes}
+        plan[table]['shared'] = plan[table]['shared'] | {'iterations': 2}
+        (tmp_path / 'scripts/benchmarks/quality/experiments.yml').write_text(yaml.safe_dump(plan, sort_keys=False))
+        command = ['-c', OFFLINE, table, *words, '--lpips-weights', 'alex.pth', '--vgg-weights', 'vgg.pth']
+        done = run_python(command, cwd=tmp_path, env={**os.environ, 'PYTHONPATH': str(REPOSITORY)})
+        assert done.returncode == 0, done.stderr
+        return done.stdout
+
+    return run
 
 
 @pytest.mark.slow
-def test_quick_mode_trains_the_last_decoder_resumes_and_notices_changed_data(tmp_path, monkeypatch):
-    for folder in ('scripts/benchmarks/quality', 'options/published'):
-        shutil.copytree(REPOSITORY / folder, tmp_path / folder)
-    here = tmp_path / 'scripts/benchmarks/quality'
-    for name in ('clean_photos.yml', 'sources.yml'):
-        (here / name).write_text('sources: {}')  # nothing to download
-    (here / 'transformers.py').write_text(OFFLINE_TRANSFORMERS)
-    for part in ('train', 'val'):
-        make_clip(tmp_path / 'datasets/clean_photos' / part, 1, (192, 192))
-    torch.manual_seed(0)
-    monkeypatch.setattr(ARCH_REGISTRY, '_obj_map', {})
-    (weights := tmp_path / 'experiments/pretrained_models/dmphn_1_2_4.safetensors').parent.mkdir(parents=True)
-    save_file(runpy.run_path(str(REPOSITORY / 'options/published/dmphn.py'))['DMPHN']().state_dict(), weights)
-    save_backbone(here / 'alex.pth')
-    torch.save(DistsNetwork().state_dict(), here / 'vgg.pth')
-
-    def run():
-        words = 'run.py deblurring --quick --iterations 2 --lpips-weights alex.pth --vgg-weights vgg.pth'
-        command = [*words.split(), '--loss', 'Weak={loss_weight: 0.5}']
-        environment = {**os.environ, 'PYTHONPATH': str(REPOSITORY)}
-        return run_python(command, cwd=here, env=environment)
-
-    assert (done := run()).returncode == 0, done.stderr
-    rows = tables.read_csv(file := tmp_path / 'results/benchmark/deblurring/quick/scores.csv')
-    assert {row['set'] for row in rows} == {'Validation'}
-    assert [row['method'] for row in rows] == ['Starting model', 'Ours', 'Ours, blended', 'Weak']
-    (checkpoint,) = tmp_path.glob('experiments/*Weak*/models/net_g_latest.pth')
-    trained, written = torch.load(checkpoint)['params'], checkpoint.stat().st_mtime_ns
-    assert {key.split('.')[0] for key, x in load_file(weights).items() if not torch.equal(x, trained[key])} == {
-        'decoder1'
+def test_command_trains_scores_blends_and_resumes(tmp_path, run):
+    for folder in ('train', 'real/clip', 'blurred/clip', 'val_blurred/clip'):
+        make_clip(tmp_path / 'datasets/edvr_s' / folder, 5, (96, 96))
+    for seed, name in enumerate(('REDS', 'REDS_blurred')):
+        make_clip(tmp_path / 'datasets/benchmark' / name / '020', 6, (64, 64), seed=seed)
+    rows = {
+        'Learning T': {'options': {'train.perceptual_opt.train_t': True}},
+        'Blend': {'blend': 'Learning T', 'psnr_of': 'Learning T'},
     }
-    assert (run().returncode, tables.read_csv(file), checkpoint.stat().st_mtime_ns) == (0, rows, written)
-    make_clip(tmp_path / 'datasets/clean_photos/val', 1, (192, 192), seed=1)
-    assert 'other clips' in run().stderr
+    assert '| Learning T |' in run('deblurring', rows=rows)
+    out = tmp_path / 'results/benchmark/deblurring'
+    scores = tables.read_csv(out / 'deblurring.csv')
+    assert [each['method'] for each in scores] == ['Starting model', 'Learning T', 'Blend']
+
+    start, trained = load_network('ovd-s-pixel').state_dict(), load_file(out / 'Learning T.safetensors')
+    assert not any(trained[key].equal(start[key]) for key in start if key.startswith('encoder.'))
+    truth = [cv2.imread(str(each)) for each in sorted((tmp_path / 'datasets/benchmark/REDS/020').iterdir())]
+    found = sorted(tmp_path.glob('results/benchmark/frames/*/REDS_deblurring/020'))
+    psnrs = [
+        np.mean([calculate_psnr(cv2.imread(str(x)), y, 0) for x, y in zip(sorted(each.iterdir()), truth, strict=True)])
+        for each in found
+        if 'truth' not in each.parts
+    ]
+    assert sorted(psnrs) == pytest.approx(sorted(float(each['psnr']) for each in scores[:2]), abs=1e-4)
+
+    (checkpoint,) = tmp_path.glob('experiments/*/models/net_g_latest.pth')
+    written = checkpoint.stat().st_mtime_ns
+    run('deblurring', rows=rows)
+    assert (tables.read_csv(out / 'deblurring.csv'), checkpoint.stat().st_mtime_ns) == (scores, written)

@@ -25,25 +25,29 @@ def own_environment(monkeypatch, tmp_path):
         ['--lpips-weights', 'my file.pth'],
         ['--lpips-weights'],
         ['--curves'],
-        ['clip.mp4'],
-        ['--jobs', '-1'],
+        ['--seeds', 'all'],
         ['--device', 'gpu'],
-        ['--loss', 'Weak'],
-        ['--loss', 'Weak={'],
-        ['--loss', '+1={}'],
     ],
 )
 def test_wrong_arguments_are_rejected_before_training(words, monkeypatch, capsys):
-    monkeypatch.setattr(sys, 'argv', ['script', 'video', *words])
+    monkeypatch.setattr(sys, 'argv', ['script', 'losses', *words])
     with pytest.raises(SystemExit, match='2'):
-        run.main()
+        run.parse()
     assert words[-1] in capsys.readouterr().err.splitlines()[-1]
 
 
-def test_added_loss_cannot_replace_a_row(capsys):
-    with pytest.raises(SystemExit):
-        run.parse(['--loss', 'L1={}'])
-    assert "'L1'" in capsys.readouterr().err
+@pytest.mark.parametrize(
+    ('words', 'message'),
+    [
+        (['losses', 'lpips'], "no row 'lpips'.*'LPIPS'"),
+        (['frozen_t', '--search'], 'has a weight'),
+        (['losses', 'LPIPS', '--rate'], 'rated row'),
+    ],
+)
+def test_wrong_selection_is_rejected_before_training(words, message, monkeypatch):
+    monkeypatch.setattr(sys, 'argv', ['script', *words])
+    with pytest.raises(ValueError, match=message):
+        run.select(run.parse())
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ from dlvr_plugin.core.errors import DataError
 from tests.benchmarks.scripts import import_script
 from tests.conftest import make_clip
 
-artifacts, ratings, runs, sheets = map(import_script, ('artifacts', 'ratings', 'runs', 'sheets'))
+artifacts, ratings, sheets, tables = map(import_script, ('artifacts', 'ratings', 'sheets', 'tables'))
 
 
 def test_blind_pairs_are_balanced_and_the_answers_recover_the_preference(tmp_path):
@@ -34,7 +34,7 @@ def test_blind_pairs_are_balanced_and_the_answers_recover_the_preference(tmp_pat
 
 
 def test_table_has_student_intervals_over_runs():
-    assert runs.format_mean([1.0, 2.0, 3.0], 4) == '2.0000 ± 2.4841'  # 4.3027 / sqrt(3)
+    assert tables.format_mean([1.0, 2.0, 3.0], 4) == '2.0000 ± 2.4841'  # 4.3027 / sqrt(3)
 
 
 def test_chroma_noise_ignores_gray_noise():
@@ -48,25 +48,6 @@ def test_color_drift_ignores_noise_and_finds_a_cast():
     truth = np.random.default_rng(0).integers(50, 200, (8, 8, 3), np.uint8)
     assert color_drift(truth[::-1], truth) == 0
     assert color_drift(truth - np.uint8([1, 3, 0]), truth) == 3
-
-
-def test_overshoot_measures_sharpening_and_ignores_new_detail():
-    def image(pattern):
-        return np.broadcast_to(128 + pattern, (96, 96)).round().astype(np.uint8)[..., None].repeat(3, 2)
-
-    fine, coarse = (20 * np.cos(2 * np.pi * np.arange(96) / period) for period in (3, 12))
-    reference = image(fine + coarse)
-    assert artifacts.overshoot(image(1.5 * fine + coarse), reference) == pytest.approx(1.5, abs=0.02)
-    assert artifacts.overshoot(image(fine + 2 * coarse + fine[:, None]), reference) == pytest.approx(1, abs=0.02)
-    assert np.isnan(artifacts.overshoot(reference, image(0 * fine)))
-
-
-def test_training_time_ignores_a_slow_phase(tmp_path):
-    line = '[run] epoch: 0, iter:   1,000, lr: 4e-04 | l_pix: 0.02 | {} s/iter (data 0.060), 5.4 samples/s, 0:10 left\n'
-    (tmp_path / 'train_run_1.log').write_text(line.format(0.5) + line.format(9.0))
-    (tmp_path / 'train_run_2.log').write_text(line.format(0.6))
-    assert runs.training_minutes(tmp_path, 3000) == pytest.approx(30)
-    assert np.isnan(runs.training_minutes(tmp_path / 'net_g.pth', 0))
 
 
 def test_degraded_input_is_not_reused_for_other_clips(tmp_path):

@@ -4,7 +4,7 @@ import cv2
 import numpy as np
 import pytest
 
-from tests.benchmarks.scripts import QUALITY, import_script
+from tests.benchmarks.scripts import import_script
 
 ratings, tables = import_script('ratings'), import_script('tables')
 
@@ -62,29 +62,3 @@ def test_ties_are_omitted_from_the_counts():
         for side in sides.split()
     ]
     assert tables.wins_and_losses(answers) == [(1, 2), (0, 0)]
-
-
-def test_score_table_averages_clips_without_an_interval():
-    rows = [{'set': 'A', 'method': 'x', 'clip': x, **dict.fromkeys(tables.COLUMNS, x)} for x in (1.0, 2.0)]
-    assert tables.score_table(rows).splitlines()[2:] == ['| A | x | 1.500 | 1.500 | 1.50 | 1.50 | 1.5 | 1.50 | 1.500 |']
-
-
-def test_score_table_averages_seeds_and_keeps_missing_values_empty(tmp_path):
-    rows = [{'set': 'A', 'method': 'x|y', 'psnr': value} for value in (1.0, 2.0, 3.0)]
-    (file := tmp_path / 'scores.csv').write_bytes(tables.csv_bytes([*rows, rows[0] | {'set': 'B', 'tof': 0.0}]))
-    lines = tables.score_table(tables.read_csv(file)).splitlines()
-    assert lines[2:] == ['| A | x\\|y | 2.00 ± 2.48 |  |', '| B | x\\|y | 1.00 | 0.000 |']  # 4.3027 / sqrt(3)
-
-
-def test_search_prefers_the_higher_psnr_only_among_ties():
-    rows = [
-        {'method': name, 'lpips': lpips, 'dists': 0.1, 'dinov2': 0.2, 'psnr': psnr}
-        for name, lpips, psnr in (('lowest', 0.1, 20), ('tied', 0.103, 21), ('worse', 0.104, 30))  # 1.01**3 = 1.0303
-    ]
-    assert tables.best_method(rows) == 'tied'
-
-
-@pytest.mark.parametrize('task', ['video', 'deblurring'])
-def test_task_uses_the_winner_of_its_search(task):
-    net, weight = tables.best_method(tables.read_csv(QUALITY / 'results' / task / 'tuning.csv')).split(' x ')
-    assert import_script('tasks').TASKS[task].lpips[net] == float(weight)

@@ -98,7 +98,7 @@ def test_all_studies_share_one_schedule_and_train_their_own_t():
 def test_settings_are_chosen_on_the_validation_clips():
     for measure in (sweep(each)['measure'] for each in ('settings', 'additions')):
         assert 'options' not in measure
-        assert 'DAVIS_val' in yaml.safe_load((REPOSITORY / measure['test']).read_bytes())['datasets']['test']['cache']
+        assert 'DAVIS' in yaml.safe_load((REPOSITORY / measure['test']).read_bytes())['datasets']['test']['cache']
 
 
 def test_color_scores_separate_noise_from_a_cast():
@@ -118,5 +118,5 @@ def test_logged_losses_of_a_resumed_run_replace_the_earlier_ones(tmp_path):
     )
     (tmp_path / 'train_a_1.log').write_text(line.format(900, '7.0e-01') + line.format(1000, '6.0e-01'))
     (tmp_path / 'train_a_2.log').write_text(line.format(1000, '5.0e-01'))
-    found = import_script('runs').logged_losses(tmp_path)
+    found = import_script('training').logged_losses(tmp_path)
     assert found == [{'iteration': 900, 'l_t_real': '7.0e-01'}, {'iteration': 1000, 'l_t_real': '5.0e-01'}]

@@ -138,7 +138,6 @@ def test_shipped_deblurring_model_sharpens_a_pan_and_keeps_a_static_shot():
     assert (static - static[0]).abs().max() < 1 / 255
 
 
-# It runs in its own process, because importing the script registers the benchmark's networks.
 BUILD = """
 import runpy, sys
 import build_model
@@ -168,32 +167,15 @@ def build_briefly(tmp_path, name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize('name', ['edvr-s-learned', 'edvr-s-paper', 'control-l1', 'control-paper'])
+@pytest.mark.parametrize('name', ['edvr-s-learned', 'edvr-s-paper'])
 def test_fine_tuning_recipe_trains_all_layers_from_its_own_dataset(tmp_path, name):
     for folder, size in (('train', (256, 256)), ('real/clip', (160, 160)), ('val/clip', (88, 148))):
         make_clip(tmp_path / 'datasets/edvr_s' / folder, 5, size)
     log, trained = build_briefly(tmp_path, name)
-    assert ('# lpips' in log, 'percep: ' in log) == (True, 'control' not in name)
+    assert ('# lpips' in log, 'percep: ' in log) == (True, True)
     start = load_network('edvr-s-pixel').state_dict()
     assert not any(trained[key].equal(start[key]) for key in ('conv_first.weight', 'conv_last.weight'))
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize('name', ['ovd-s-learned', 'ovd-s-paper', 'ovd-s-l1'])
-def test_deblurring_recipe_trains_all_but_the_recurrent_state(tmp_path, name):
-    for folder in ('train', 'real/clip', 'blurred/clip', 'val_blurred/clip'):
-        make_clip(tmp_path / 'datasets/edvr_s' / folder, 5, (96, 96))
-    log, trained = build_briefly(tmp_path, name)
-    assert ('# lpips' in log, 'percep: ' in log) == (True, 'learned' in name)
-    start = load_network('ovd-s-pixel').state_dict()
-    unchanged = {key for key in start if trained[key].equal(start[key])}
-    assert unchanged == {key for key in start if key.startswith(('dtb.', 'decoder.f.'))}
-    clip = torch.rand(1, 3, 3, 16, 16)
-    assert load_network(tmp_path / f'experiments/edvr_s/{name}.safetensors')(clip).shape == clip.shape
-    if name == 'ovd-s-l1':
-        other_start = "build_model.bundled_file = lambda _: build_model.OUTPUT / 'ovd-s-l1.safetensors'"
-        code = f"import build_model; {other_start}; build_model.build('ovd-s-l1', 'cpu')"
-        done = run_python(
-            ['-c', code], cwd=tmp_path, env=os.environ | {'PYTHONPATH': f'{FOLDER}{os.pathsep}{REPOSITORY}'}
-        )
-        assert 'was trained from other weights' in done.stderr
+    other_start = f"build_model.bundled_file = lambda _: build_model.OUTPUT / '{name}.safetensors'"
+    code = f"import build_model; {other_start}; build_model.build('{name}', 'cpu')"
+    done = run_python(['-c', code], cwd=tmp_path, env=os.environ | {'PYTHONPATH': f'{FOLDER}{os.pathsep}{REPOSITORY}'})
+    assert 'was trained from other weights' in done.stderr

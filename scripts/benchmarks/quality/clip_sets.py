@@ -1,110 +1,106 @@
-"""Prepares the sets of a task, and restores them with a checkpoint.
+"""Prepares the validation and test sets, and restores them with a checkpoint."""
 
-A set has the folder gt with PNG frames, and the folder input with the generator's inputs in the cache format of
-options/published/basicvsr_cache.py. These are features if the task trains only the last layers, and otherwise RGB.
-"""
-
-import random
-from collections.abc import Iterator
+import argparse
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
+from typing import NamedTuple
 
 import numpy as np
 import torch
-from basicsr.utils.registry import ARCH_REGISTRY
-from derived_folders import ORIGIN, is_cached
-from generators import FEATURES, FRAMES
+from cache_basicvsr import FEATURES, CachedBasicVSR, cache_clips
+from downloads import SETS as FOLDER
+from downloads import fetch_set
 from sheets import to_images, to_tensor
-from tasks import DATA, ClipSet, Task
-from torch import Tensor, nn
 
 from dlvr_plugin.core.filesystem.files import atomic_folder
 from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.core.progress_bar import progress_bar
-from dlvr_plugin.data.clips.images import decode_image
+from dlvr_plugin.data.clips.clip_reader import ClipReader
 from dlvr_plugin.data.preparation.build import write_clip
-from dlvr_plugin.data.realistic.degradation import RealisticDegradation
-from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
+from dlvr_plugin.ops.resize import bicubic_downsample
+from dlvr_plugin.runs.inference.strategies import ScenePart
+from dlvr_plugin.tools.engine.engine import Engine, EngineOptions, to_image
 from dlvr_plugin.tools.engine.model_files import load_model
 from dlvr_plugin.tools.engine.winograd import with_winograd
 from dlvr_plugin.tools.scoring.parts import digest_of
 from dlvr_plugin.weights.checkpoint import read_weights
+from dlvr_plugin.weights.model_zoo import BASICVSR, fetch_model, resolve_weights
 
-_MARGIN = 16  # pixels around a random crop, which camera shake blurs into it
-
-
-def load_generator(task: Task, weights: Path, device: str) -> nn.Module:
-    """Load a task's generator, with the EMA weights if the checkpoint has them."""
-    if weights == task.gan and task.adaptation:  # a GAN for this degradation has its own architecture
-        return load_model(weights).generator.net.to(device)
-    net = ARCH_REGISTRY.get(task.network)()
-    net.load_state_dict(read_weights(weights, 'params' if weights in (task.weights, task.gan) else 'params_ema'))
-    return net.eval().to(device)
+FRAMES = Path('results/benchmark/frames')
+SCALE = 4
 
 
-def hash_images(folder: Path) -> str:
-    """Return a digest of the PNG files under a folder."""
-    return digest_of([hash_file(file) for file in sorted(folder.rglob('[!.]*.png'))])
+class ClipSet(NamedTuple):
+    """Ground-truth clips of sources.yml. Their input is downsampled with the bicubic kernel, unless it is given."""
+
+    source: str
+    crops: tuple[int, int]  # rows and columns of the crops per clip, for contact sheets and blind pairs
+    inputs: str | None = None
+    size: tuple[int, int] | None = None  # height and width of a central crop
 
 
-def _read(path: Path) -> Tensor:
-    files = sorted(path.glob('[!.]*.png')) if path.is_dir() else [path]
-    return to_tensor(np.stack([decode_image(file.read_bytes(), str(file)) for file in files]))
+SETS = {
+    'DAVIS': ClipSet('DAVIS', (1, 1)),
+    'DAVIS_crops': ClipSet('DAVIS', (1, 1), size=(192, 256)),
+    'Vid4': ClipSet('Vid4', (2, 2)),
+    'REDS': ClipSet('REDS', (2, 4)),
+    'REDS_deblurring': ClipSet('REDS', (2, 4), inputs='REDS_blurred'),
+}
 
 
-def _crop(clip: Tensor, size: tuple[int, int] | None, rng: random.Random | None = None) -> Tensor:
-    for dim, side in zip((2, 3), size or (), strict=False):
-        spare = clip.shape[dim] - side
-        clip = clip.narrow(dim, rng.randint(0, spare) if rng else spare // 2, side)
-    return clip
-
-
-def pairs_of(task: Task, clips: ClipSet) -> Iterator[tuple[str, Tensor, Tensor]]:
-    """Yield the name, the ground truth (T, 3, H, W) and the degraded frames of each clip. They are deterministic."""
-    rng = random.Random(0)
-    realistic = task.preset and RealisticDegradation.from_options({'preset': task.preset}, scale=task.scale)
-
-    def degrade(clip: Tensor) -> Tensor:
-        low = realistic.draw(rng, num_frames=len(clip))(clip) if realistic else bicubic_downsample(clip, task.scale)
-        return round_to_eight_bits(low)
-
-    for path in progress_bar(sorted(clips.source.glob('[!.]*'))[:: clips.step], desc=f'Preparing {clips.source.name}'):
-        whole = _read(path)
-        if clips.size and clips.random_crops:
-            for index in range(clips.random_crops):
-                padded = _crop(whole, (clips.size[0] + 2 * _MARGIN, clips.size[1] + 2 * _MARGIN), rng)
-                yield f'{path.stem}_{index}', _crop(padded, clips.size), _crop(degrade(padded), clips.size)
-        else:
-            truth, real = _crop(whole, clips.size), clips.inputs and clips.inputs / path.name.replace('_gt', '')
-            yield path.stem, truth, _crop(_read(real), clips.size) if real else degrade(truth)
-
-
-@torch.no_grad()
-def prepare_set(task: Task, name: str, clips: ClipSet, device: str) -> Path:
-    """Write a set unless it exists, and return its folder."""
-    settings = clips.size, clips.step, clips.random_crops, task.scale, task.preset
-    images = [hash_images(each) for each in (clips.source, clips.inputs) if each]
-    folder, origin = DATA / task.name / name, digest_of([settings, images, task.cached and hash_file(task.weights)])
-    if not is_cached(folder, origin):
-        encode = load_generator(task, task.weights, device).propagate if task.cached else nn.Identity()
-        with atomic_folder(folder) as partial:
-            for clip, truth, low in pairs_of(task, clips):
-                write_clip(partial / 'gt' / clip, to_images(truth))
-                (cache := partial / 'input' / clip).mkdir(parents=True)
-                np.save(cache / FEATURES, encode(low.to(device)).permute(0, 2, 3, 1).half().contiguous().cpu().numpy())
-                np.save(cache / FRAMES, to_images(truth)[..., ::-1])
-            (partial / ORIGIN).write_bytes(origin.encode())
-    return folder
-
-
-@torch.no_grad()
-def restore_set(task: Task, weights: Path, folder: Path, out: Path, device: str) -> Path:
-    """Restore a prepared set, and return the folder of the clips. Its name is a digest of its inputs."""
-    target = out / digest_of([hash_file(weights), hash_file(folder / ORIGIN)])[:12]
+def derive(source: Path, target: Path, change: Callable[[str, np.ndarray], Iterable[np.ndarray]]) -> Path:
+    """Write a function of the name and the BGR frames (T, h, w, 3) of each clip, unless the target exists."""
     if not target.exists():
-        net = load_generator(task, weights, device)
-        net = with_winograd(net) if device == 'cpu' else net
+        reader = ClipReader(source)
         with atomic_folder(target) as partial:
-            for file in progress_bar(sorted(folder.glob(f'input/*/{FEATURES}')), desc=f'Restoring {folder.name}'):
-                inputs = torch.from_numpy(np.load(file)).permute(0, 3, 1, 2).split(1)
-                write_clip(partial / file.parent.name, (to_images(net(x.to(device).float()))[0] for x in inputs))
+            for clip in reader.names:
+                write_clip(partial / clip, change(clip, np.stack(list(reader.read_frames(clip)))))
     return target
+
+
+def prepare_truth(name: str, host: str) -> Path:
+    """Download a set, and return its ground truth, whose frames have the same names as the restored ones."""
+
+    def crop(_: str, frames: np.ndarray) -> np.ndarray:
+        height, width = SETS[name].size or frames.shape[1:3]
+        return frames[:, (frames.shape[1] - height) // 2 :, (frames.shape[2] - width) // 2 :][:, :height, :width]
+
+    return derive(fetch_set(SETS[name].source, host), FRAMES / 'truth' / name, crop)
+
+
+def cache_features(name: str, host: str) -> Path:
+    """Cache the propagation of the official BasicVSR, which all its fine-tuned versions share."""
+    cache_clips(fetch_model(BASICVSR), fetch_set(name, host), cache := FOLDER / f'{name}_cache')
+    return cache
+
+
+def restore(weights: Path, start: str, name: str, args: argparse.Namespace) -> Path:
+    """Restore a set with a version of the model ``start``, and return the folder of the clips."""
+    target = FRAMES / digest_of([hash_file(weights), start])[:12] / name
+    if target.exists():
+        return target
+    truth, blurred = prepare_truth(name, args.mirror), SETS[name].inputs
+    tensors = read_weights(weights)
+    if start == BASICVSR:
+        (net := CachedBasicVSR()).load_state_dict(tensors)
+        reconstruct = with_winograd(net.eval()) if args.device == 'cpu' else net.eval().to(args.device)
+        cache = cache_features(name, args.mirror)
+    else:
+        (generator := load_model(resolve_weights(start)).generator).net.load_state_dict(tensors)
+        engine = Engine(generator, EngineOptions(device=args.device, padding='reflection_circle'))
+
+    def restored(clip: str, frames: np.ndarray) -> Iterator[np.ndarray]:
+        if start == BASICVSR:
+            for features in torch.from_numpy(np.load(cache / clip / FEATURES)).permute(0, 3, 1, 2):
+                yield to_images(reconstruct(features[None, None].to(args.device).float())[0])[0]
+        else:
+            low = (frames if blurred else to_images(bicubic_downsample(to_tensor(frames), SCALE)))[..., ::-1].copy()
+            for frame in engine.restore(engine.restorer(low.shape[1:3]), low, ScenePart(0, len(low), 0, len(low))):
+                yield to_image(frame)[..., ::-1]
+
+    with torch.no_grad():
+        return derive(
+            fetch_set(blurred, args.mirror) if blurred else truth,
+            target,
+            lambda clip, frames: progress_bar(restored(clip, frames), desc=clip, total=len(frames), unit='frame'),
+        )

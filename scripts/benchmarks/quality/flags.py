@@ -1,9 +1,13 @@
-"""The flags that the scripts share. They are checked before PyTorch is imported and training starts."""
+"""The flags that the scripts share."""
 
 import argparse
 import os
 import re
 from pathlib import Path
+
+from clean_photos import HOST
+
+from dlvr_plugin.core.system import has_usable_gpu
 
 CHECKOUT = Path(__file__).resolve().parents[3]
 
@@ -28,12 +32,15 @@ def _device(text: str) -> str:
     return text
 
 
-def add_shared_flags(parser: argparse.ArgumentParser) -> None:
-    """Add the device and the weights of the metrics."""
-    text = 'device for evaluation; cuda:N also selects the GPU for training (default: the first GPU if available)'
-    parser.add_argument('--device', type=_device, help=text)
-    for net, *flags in (('AlexNet', '--lpips-weights'), ('VGG16', '--vgg-weights', '--dists-weights')):
-        parser.add_argument(*flags, type=existing_file, metavar='FILE', help=f'{net} weights (default: download)')
+def parse_flags(parser: argparse.ArgumentParser) -> argparse.Namespace:
+    """Parse the command line with the shared flags, and enter the checkout."""
+    parser.add_argument('--mirror', default=HOST, metavar='URL', help=f'host with the same paths as {HOST}')
+    parser.add_argument('--device', type=_device, help='cpu, cuda or cuda:N (default: the first GPU if available)')
+    for net, flag in (('AlexNet', '--lpips-weights'), ('VGG16', '--vgg-weights')):
+        parser.add_argument(flag, type=existing_file, metavar='FILE', help=f'{net} weights (default: download)')
+    enter_checkout(args := parser.parse_args())
+    args.device = args.device or ('cuda' if has_usable_gpu() else 'cpu')
+    return args
 
 
 def enter_checkout(args: argparse.Namespace) -> None:

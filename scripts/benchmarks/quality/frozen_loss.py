@@ -1,4 +1,4 @@
-"""The benchmark's control for the learned heads, for use in the ``imports`` of an option file."""
+"""The learned loss without its learned heads, for use in the ``imports`` of an option file."""
 
 from dataclasses import replace
 from functools import partial

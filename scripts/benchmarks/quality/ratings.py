@@ -1,11 +1,10 @@
 """Writes blind pairs for raters, and joins their answers with the methods that the pairs show.
 
 The folder pairs has one subfolder for each of six raters. Each has one of the two questions, and all comparisons of a
-task in its own order. Give a subfolder to a fresh rater who knows nothing about the methods, save the result in it as
+table in its own order. Give a subfolder to a fresh rater who knows nothing about the methods, save the result in it as
 answers.txt, and run the command again.
 
 One rater is one opinion, however many pairs it sees. A verdict therefore requires three raters per question who agree.
-With several seeds, the crops alternate between them.
 """
 
 import hashlib
@@ -66,5 +65,5 @@ def write_ratings(methods: Mapping[str, Crops], subject: str, out: Path) -> None
     """Write the pairs of ``rate`` and the answers so far to the folder ``out``, and print their table."""
     make_folder(out)
     answers = rate(methods, subject, out / 'pairs')
-    write_outputs({out / 'ratings.csv': csv_bytes(answers)}, sync=False)
+    write_outputs({out / f'{out.name}_ratings.csv': csv_bytes(answers)}, sync=False)
     print(rating_table(answers) if answers else f'The pairs are in {out / "pairs"}.')

@@ -23,13 +23,11 @@ from pathlib import Path
 import numpy as np
 import yaml
 from artifacts import color_scores
-from cache_basicvsr import cache_clips
-from flags import positive
+from clip_sets import cache_features
+from flags import parse_flags, positive
 from replication_tables import absolute_table, study_table
 from sheets import SIZE, contact_sheet, grid_corners
-from tables import Row, csv_bytes
-from tasks import TRUTH
-from whole_clips import SETS, fetch_clips, parse_flags
+from tables import TRUTH, Row, csv_bytes
 
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import InvalidValueError
@@ -43,15 +41,13 @@ from dlvr_plugin.metrics.dists import DistsDistance
 from dlvr_plugin.tools.sweep.results import SweepResults, read_results, result_of
 from dlvr_plugin.tools.sweep.run_state import dataset_options, results_folder
 from dlvr_plugin.tools.sweep.sweep_folder import Run, read_sweep
-from dlvr_plugin.weights.model_zoo import BASICVSR, fetch_model
 
 sys.path.append(str(Path(__file__).parents[2] / 'bundled_model'))
-from basicvsr_data import prepare_training, prepare_validation
+from basicvsr_data import prepare_training
 
 STUDIES = ('settings', 'tables', 'readings', 'additions')
 _ON_VID4 = ('tables', 'readings')
 _REUSED = {'readings': 'replication_tables', 'additions': 'replication_settings'}  # sweeps with identical runs
-_VID4_CACHE = Path('datasets/basicvsr_zoo/Vid4_cache')
 _OUTPUT = Path('results/benchmark/replication')
 
 
@@ -70,11 +66,7 @@ def check_cases(study: str, names: Sequence[str]) -> None:
 def run_sweep(study: str, args: argparse.Namespace) -> SweepResults:
     """Prepare the data of a study, and train and test its unfinished runs."""
     prepare_training(args.mirror)
-    if study in _ON_VID4:
-        fetch_clips(args.mirror)
-        cache_clips(fetch_model(BASICVSR), SETS['Vid4'].source, _VID4_CACHE)
-    else:
-        prepare_validation(args.mirror)
+    cache_features('Vid4' if study in _ON_VID4 else 'DAVIS', args.mirror)
     command = ['sweep', 'run', str(_sweep_file(study)), '--jobs', str(args.jobs)]
     if args.only:
         command += ['--only', *args.only]

@@ -1,12 +1,9 @@
-"""Formats the scores of replication.py and whole_clips_replication.py as relative changes, beside the paper's."""
+"""Formats the scores of replication.py and of the full runs as relative changes, beside the paper's."""
 
 from collections.abc import Mapping, Sequence
-from math import isnan
-from statistics import fmean
 from typing import NamedTuple
 
-from runs import format_mean, markdown
-from tables import COLUMNS, Row, grouped
+from tables import COLUMNS, Row, change, format_mean, grouped, markdown, mean_of
 
 START = 'Pretrained'
 
@@ -42,14 +39,14 @@ _PAPER_RUNS = {
     'REDS': (PaperScores(0.2036, 3.4420, 30.88), PaperScores(0.1302, 2.8532, 29.81)),
 }
 _READINGS = ('per_sequence', 'joint')
-_CHANGES = {'lpips': ('LPIPS (%) ↓', 0), 'psnr': ('PSNR (dB) ↑', 2), 'tof': ('Squared tOF (%) ↓', 0)}
+_CHANGES = {'lpips': 'LPIPS (%) ↓', 'psnr': 'PSNR (dB) ↑', 'tof': 'Squared tOF (%) ↓'}
 _ARTIFACTS = ('grid', 'mosaic')
 _ABSOLUTE = ('lpips', 'dists', 'psnr', 'tof', 'grid', 'mosaic', 'chroma_noise', 'color_drift')
 Scores = Mapping[str, float]
 
 
 def _mean_scores(rows: Sequence[Row]) -> Scores:
-    return {key: fmean(float(row[key]) for row in rows) for key in _ABSOLUTE}
+    return {key: mean_of(rows, key) for key in _ABSOLUTE}
 
 
 def means_of(rows: Sequence[Row]) -> dict[str, dict[int, Scores]]:
@@ -60,19 +57,12 @@ def means_of(rows: Sequence[Row]) -> dict[str, dict[int, Scores]]:
     return methods
 
 
-def change(key: str, before: Scores, after: Scores) -> float:
-    """Return the change of a score, in dB for PSNR and otherwise in percent."""
-    return after[key] - before[key] if key == 'psnr' else 100 * (after[key] / before[key] - 1)
-
-
 def _signed(key: str, before: Scores, after: Scores) -> str:
-    digits, value = 2 if key == 'psnr' else 0, change(key, before, after)
-    return '' if isnan(value) else f'{round(value, digits) + 0.0:+.{digits}f}'  # adding zero turns -0 into 0
+    return _signed_mean(key, [(before, after)])
 
 
 def _signed_mean(key: str, pairs: Sequence[tuple[Scores, Scores]]) -> str:
-    mean, *interval = format_mean([change(key, *each) for each in pairs], _CHANGES[key][1]).split(' ', 1)
-    return ' '.join((f'{float(mean) + 0.0:+.{_CHANGES[key][1]}f}', *interval)) if mean else ''
+    return format_mean([change(key, before[key], after[key]) for before, after in pairs], 2 * (key == 'psnr'), '+')
 
 
 def ablation_table(rows: Sequence[Row]) -> str:
@@ -85,7 +75,7 @@ def ablation_table(rows: Sequence[Row]) -> str:
             cells += [_signed(key, *ours), papers]
         artifacts = (format_mean([scores[method][key]], COLUMNS[key][1]) for key in _ARTIFACTS)
         lines.append([method, *cells, _signed('dists', *ours), *artifacts])
-    headings = (each for name, _ in _CHANGES.values() for each in (name, 'Paper'))
+    headings = (each for name in _CHANGES.values() for each in (name, 'Paper'))
     return markdown(['Method', *headings, 'DISTS (%) ↓', *(COLUMNS[key][0] for key in _ARTIFACTS)], lines)
 
 
@@ -97,11 +87,11 @@ def reading_table(rows: Sequence[Row]) -> str:
         with_fake, without = scores.get(reading, {}), scores.get(f'{reading}, no new fake', {})
         if pairs := [(with_fake[seed], without[seed]) for seed in with_fake if seed in without]:
             lines.append([reading, *(_signed_mean(key, pairs) for key in _CHANGES)])
-    return markdown(['Effect of removing the new fake', *(name for name, _ in _CHANGES.values())], lines)
+    return markdown(['Effect of removing the new fake', *_CHANGES.values()], lines)
 
 
 def full_run_table(runs: Sequence[Sequence[Row]]) -> str:
-    """Format the change from the starting model to the fine-tuned one, which are the two methods of each run.
+    """Format the change from the starting model to the fine-tuned one, which are the first two methods of each table.
 
     The color noise ratio is a range over the clips, because too much noise in one clip cancels too little in another.
     """
@@ -112,7 +102,7 @@ def full_run_table(runs: Sequence[Sequence[Row]]) -> str:
         for rows in runs:
             # The tests on whole clips store the squared tOF as flow_mse.
             clips = [{**row, 'tof': row['flow_mse']} for row in rows if row['set'] == name]
-            start_clips, tuned_clips = grouped(clips, 'method').values()
+            start_clips, tuned_clips, *_ = grouped(clips, 'method').values()
             start, tuned = _mean_scores(start_clips), _mean_scores(tuned_clips)
             ratios = sorted(float(row['chroma_noise']) / float(row['chroma_noise_gt']) for row in tuned_clips)
             others = (
@@ -120,9 +110,9 @@ def full_run_table(runs: Sequence[Sequence[Row]]) -> str:
                 f'from {start["grid"]:.2f} to {tuned["grid"]:.2f}',
                 f'{ratios[0]:.2f}' + (f' to {ratios[-1]:.2f}' if len(ratios) > 1 else ''),
             )
-            lines.append(['', clips[-1]['method'], *(_signed(key, start, tuned) for key in _CHANGES), *others])
+            lines.append(['', tuned_clips[0]['method'], *(_signed(key, start, tuned) for key in _CHANGES), *others])
     headings = ['DISTS (%) ↓', COLUMNS['grid'][0], 'Color noise ratio']
-    return markdown(['Set', 'Run', *(name for name, _ in _CHANGES.values()), *headings], lines)
+    return markdown(['Set', 'Run', *_CHANGES.values(), *headings], lines)
 
 
 def absolute_table(rows: Sequence[Row]) -> str:

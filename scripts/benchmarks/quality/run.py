@@ -1,130 +1,130 @@
-"""Fine-tune published generators with the learned loss and its rivals, and compare the results.
+"""Repeat a table of the docs: download the data, train through BasicSR's script, score, and print.
 
-The command downloads the images and the weights, and writes to datasets, experiments, sweeps and results/benchmark in
-the checkout. Run it again to resume, or to count new answers of raters. scripts/benchmarks/README.md has the protocol.
+experiments.yml lists the tables and their rows. The command uses a GPU if there is one. It writes the weights, the
+scores, contact sheets and the tables of dlvr evaluate to results/benchmark/TABLE. Run it again to resume, or to count
+new answers of raters. Once the data is prepared, several commands with --train-only can train different rows at once.
 
-Changed arguments, imported files, training images or starting weights lead to a new run. Changes to the package itself
-do not, so give the loss a new name after such a change.
-
-Each task writes scores.csv, ratings.csv and contact sheets to results/benchmark/TASK/MODE. For clips, profiles.png
-shows one row of each crop over time, in which detail that stays in place forms vertical lines. To update the docs, copy
-the two CSV files from the mode test to scripts/benchmarks/quality/results/TASK, and run scripts/generate_docs.py.
+To update the docs, copy TABLE.csv to the folder results beside this script, and run scripts/generate_docs.py.
 """
 
 import argparse
-import multiprocessing
-import os
-import re
 import sys
-from concurrent.futures import ProcessPoolExecutor
-from functools import partial
-from typing import Any
+from collections.abc import Mapping
+from pathlib import Path
 
-import yaml
-from flags import add_shared_flags, enter_checkout, existing_file, positive
-from tasks import RIVALS, ROWS, TASKS
+from blending import blend_like
+from clip_sets import SETS, prepare_truth, restore
+from experiments import PLAN, Table, read_table
+from flags import parse_flags
+from ratings import write_ratings
+from safetensors.torch import save
+from scores import Folders, score
+from sheets import crops_of, sheet_files
+from tables import START, TRUTH, change_table, chosen_weights, csv_bytes
+from training import logged_losses, train
+
+from dlvr_plugin.basicsr_integration import apply_patches
+from dlvr_plugin.core.command import exit_code_of
+from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.filesystem.files import make_folder
+from dlvr_plugin.core.filesystem.outputs import write_outputs
+from dlvr_plugin.core.platforms import keep_freed_memory
+from dlvr_plugin.weights.checkpoint import read_weights
+from dlvr_plugin.weights.model_zoo import resolve_weights
+
+Run = tuple[str, int]  # the label and the seed
 
 
-def _named_loss(text: str) -> tuple[str, dict[str, Any]]:
-    name, _, options = text.partition('=')
-    try:
-        loss = yaml.safe_load(options)
-    except yaml.YAMLError:
-        loss = None
-    # The name goes into CSV files, where a leading sign would start a formula.
-    if not isinstance(loss, dict) or not re.fullmatch(r'\w[\w .+-]{0,39}', name):
-        raise argparse.ArgumentTypeError(
-            f"expected a name of up to 40 letters, digits and spaces, as in 'Weak={{loss_weight: 0.5}}', got {text!r}."
-        )
-    return name, {'type': 'LearnedPerceptualLoss', **loss}
+def _name_of(label: str, seed: int) -> str:
+    return f'{label}, seed {seed}' if seed else label
 
 
-def parse(words: list[str] | None = None) -> argparse.Namespace:
-    """Return the checked arguments, with absolute paths."""
+def select(args: argparse.Namespace) -> Table:
+    """Return the rows that the command line names, or all rows of its table."""
+    table = read_table(args.table)
+    if unknown := [each for each in args.rows if each not in table.rows]:
+        raise InvalidValueError(f'{args.table} has no row {unknown[0]!r}. Use {", ".join(map(repr, table.rows))}.')
+    table = table.only(args.rows) if args.rows else table
+    if args.search and not any(row.weighted for row in table.rows.values()):
+        raise InvalidValueError(f'--search: no selected row of {args.table} has a weight. Use the table losses.')
+    if args.rate and table.rated not in table.rows:
+        raise InvalidValueError(f"--rate requires the table's rated row, which is {table.rated!r}. Select that row.")
+    return table.search() if args.search else table
+
+
+def train_all(table: Table, out: Path, args: argparse.Namespace) -> dict[Run, Path]:
+    """Finish the runs of a table, and return the files with their EMA weights."""
+    weights = {}
+    for label, row in table.rows.items():
+        for seed in () if row.model or row.blend else row.seeds:
+            if args.seeds and seed not in args.seeds:
+                continue
+            folder = train(row, seed, args)
+            for iteration in row.checkpoints or ['latest']:
+                name = f'{label} {iteration}' if row.checkpoints else label
+                weights[name, seed] = file = out / f'{_name_of(name, seed)}.safetensors'
+                tensors = read_weights(folder / f'models/net_g_{iteration}.pth', 'params_ema')
+                write_outputs({file: save({key: x.contiguous() for key, x in tensors.items()})}, sync=False)
+            if row.checkpoints:
+                write_outputs({out / f'{out.name}_losses.csv': csv_bytes(logged_losses(folder))}, sync=False)
+        if row.model:
+            weights[label, 0] = resolve_weights(row.model)
+    return weights
+
+
+def restore_all(
+    table: Table, weights: Mapping[Run, Path], truth: Folders, args: argparse.Namespace
+) -> dict[Run, Folders]:
+    """Return the restored clips of each checkpoint, followed by the blends."""
+    clips = {run: {name: restore(file, table.start, name, args) for name in truth} for run, file in weights.items()}
+    for label, row in table.rows.items():
+        for seed in (seed for name, seed in weights if name == row.psnr_of and (row.blend, seed) in weights):
+            sources = clips[START, 0], clips[row.blend, seed], clips[row.psnr_of, seed]
+            clips[label, seed] = {name: blend_like(gt, *(each[name] for each in sources)) for name, gt in truth.items()}
+    return clips
+
+
+def main(args: argparse.Namespace) -> None:
+    """Train and score the selected rows, or write their blind pairs."""
+    table, out = select(args), Path('results/benchmark', args.table + '_search' * args.search)
+    apply_patches()
+    keep_freed_memory(any_size=True)
+    make_folder(out)
+    weights = train_all(table, out, args)
+    if args.train_only:
+        return
+    truth = {name: prepare_truth(name, args.mirror) for name in table.sets}
+    clips = restore_all(table, weights, truth, args)
+    shown = {label: folders for (label, _), folders in reversed(clips.items())}  # the first seed of each row
+    crops = {label: crops_of(shown[label], {name: SETS[name].crops for name in truth}) for label, _ in clips}
+    if args.rate:
+        write_ratings(crops, table.rated, out)
+        return
+    runs = {_name_of(*run): run for run in clips}
+    scores = score(truth, {name: clips[run] for name, run in runs.items()}, out, args, squared_tof=table.squared_tof)
+    rows = [
+        {'set': name, 'method': runs[method][0], 'seed': runs[method][1], 'clip': clip, **values}
+        for (name, method, clip), values in scores.items()
+    ]
+    files = sheet_files({**crops, TRUTH: crops_of(truth, {name: SETS[name].crops for name in truth})})
+    write_outputs({out / name: x for name, x in {f'{out.name}.csv': csv_bytes(rows), **files}.items()}, sync=False)
+    print(f'\n{change_table(rows)}\nLook at the contact sheets in {out}.')
+    if args.search:
+        print('Set these factors in experiments.yml:', *chosen_weights(rows), sep='\n  ')
+
+
+def parse() -> argparse.Namespace:
+    """Parse the command line."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    add = parser.add_argument
-    add('tasks', nargs='*', metavar='TASK', help=f'{", ".join(TASKS)} (default: all)')
-    mode = partial(
-        parser.add_mutually_exclusive_group().add_argument, dest='mode', action='store_const', default='test'
-    )
-    mode(
-        '--quick', const='quick', help='train only ours and each --loss, for 500 iterations, and use the validation set'
-    )
-    mode('--validate', const='validation', help='evaluate the full runs on the validation set')
-    mode('--tune-lpips', const='tuning', help="search for LPIPS's best network and weight on the validation set")
-    text = "train only these rows in addition to ours, such as L1 'Paper method' (default: all)"
-    add('--rivals', nargs='+', choices=RIVALS, metavar='ROW', help=text)
-    text = "add a row with this perceptual_opt, such as 'Weak={loss_weight: 0.5}'; can be repeated"
-    add('--loss', type=_named_loss, action='append', default=[], metavar='NAME=YAML', help=text)
-    text = 'Python file that registers the type of a --loss'
-    add('--import', type=existing_file, action='append', default=[], dest='imports', metavar='FILE', help=text)
-    add('--iterations', type=positive, metavar='N', help='length of each run (default: 1,000, and 500 for deblurring)')
-    add('--seeds', type=int, nargs='+', default=[0], metavar='SEED', help='training seeds (default: 0)')
-    add('--jobs', type=positive, default=1, metavar='N', help='tasks to run in parallel (default: 1)')
-    add('--mirror', metavar='URL', help='host with the same paths as raw.githubusercontent.com')
-    add_shared_flags(parser)
-    add('--squeeze-weights', type=existing_file, metavar='FILE', help='SqueezeNet weights (default: download)')
-    args = parser.parse_args(words)
-    args.tasks, args.imports = list(dict.fromkeys(args.tasks or TASKS)), list(map(str, args.imports))
-    if unknown := [name for name in args.tasks if name not in TASKS]:
-        parser.error(f'TASK must be one of {", ".join(TASKS)}, got {unknown[0]!r}.')
-    args.seeds = list(dict.fromkeys(args.seeds))
-    names = [*ROWS, *(name for name, _ in args.loss)]
-    if taken := [name for name in names if names.count(name) > 1]:
-        parser.error(f'Two rows are named {taken[0]!r}. Choose another name for --loss.')
-    if args.loss and args.mode == 'tuning':
-        parser.error('--tune-lpips trains only LPIPS. Remove --loss, or use --quick.')
-    return args
-
-
-def _fetch(args: argparse.Namespace) -> None:
-    from clean_photos import HOST
-    from dino import require_transformers
-    from downloads import fetch_images, fetch_weights
-
-    require_transformers()
-    tasks = [TASKS[name] for name in args.tasks]
-    for path in [task.weights for task in tasks] + [task.gan for task in tasks if task.gan and args.mode == 'test']:
-        fetch_weights(path, args.mirror or HOST)
-    for task in tasks:
-        fetch_images(task, args.mirror or HOST)
-
-
-def _run_tasks(names: list[str], args: argparse.Namespace) -> int:
-    from benchmark import Benchmark
-
-    from dlvr_plugin.core.command import exit_code_of
-
-    def run() -> None:
-        for name in names:
-            Benchmark(TASKS[name], args).run()
-
-    return exit_code_of(run)
-
-
-def main() -> int:
-    """Download everything first, and then run the tasks."""
-    args = parse()
-    enter_checkout(args)
-    if (jobs := min(args.jobs, len(args.tasks))) > 1:
-        os.environ.setdefault('OMP_NUM_THREADS', str(max((os.cpu_count() or 1) // jobs, 1)))
-    # Only now, because PyTorch reads the number of threads and the visible GPUs once.
-    from dlvr_plugin.core.command import exit_code_of
-    from dlvr_plugin.core.system import has_usable_gpu
-
-    args.device = args.device or ('cuda' if has_usable_gpu() else 'cpu')
-
-    def run() -> int:
-        _fetch(args)
-        if jobs == 1:
-            return _run_tasks(args.tasks, args)
-        # Each process gets all of its tasks at once, so that no queued task starts after Ctrl-C.
-        shares = [args.tasks[i * len(args.tasks) // jobs : (i + 1) * len(args.tasks) // jobs] for i in range(jobs)]
-        with ProcessPoolExecutor(jobs, multiprocessing.get_context('spawn')) as pool:
-            return max(pool.map(partial(_run_tasks, args=args), shares))
-
-    return exit_code_of(run)
+    parser.add_argument('table', choices=PLAN)
+    parser.add_argument('rows', nargs='*', metavar='ROW', help='labels of rows (default: all)')
+    parser.add_argument('--seeds', nargs='+', type=int, metavar='SEED', help="only these of the rows' seeds")
+    parser.add_argument('--search', action='store_true', help='compare three weights per row on the validation clips')
+    modes = parser.add_mutually_exclusive_group()
+    modes.add_argument('--train-only', action='store_true', help='stop after training')
+    modes.add_argument('--rate', action='store_true', help='write blind pairs instead of scores; see ratings.py')
+    return parse_flags(parser)
 
 
 if __name__ == '__main__':
-    sys.exit(main())
+    sys.exit(exit_code_of(lambda: main(parse())))

@@ -1,60 +1,56 @@
-"""Computes the columns of the benchmark's tables with the code of ``dlvr evaluate``, which caches them by content.
+"""Scores restored clips with ``dlvr evaluate``, which reuses the values that it has computed before."""
 
-artifacts.py defines the columns Aliasing and Contrast, and dino.py the DINOv2 distance. Minutes is the number of
-iterations times the lowest decile of the step times. In the stored results, it is for one AMD EPYC core.
-"""
-
-from collections.abc import Iterator, Mapping, Sequence
+import argparse
+import json
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-import numpy as np
-from artifacts import aliasing, coarse_contrast
-from dino import DINO
+from artifacts import color_scores
+from clip_sets import derive
+from tables import Row
 
+from dlvr_plugin.cli.main import main as dlvr
 from dlvr_plugin.data.clips.clip_reader import ClipReader
-from dlvr_plugin.metrics import METRICS, mosaic
-from dlvr_plugin.metrics.spec import MetricNetwork
-from dlvr_plugin.runs.evaluation.protocol import Protocol
-from dlvr_plugin.tools.scoring.evaluation_run import EvaluationRun
 
-_GRID = 4  # pixels: the scale of the upscaling tasks, and the stride of DMPHN's features
+_DISTS_FRAMES = slice(5, None, 10)  # on a CPU, DISTS of all frames would take longer than everything else
+Folders = Mapping[str, Path]  # by the name of their set
 
 
-def load_networks(alexnet: Path | None, vgg16: Path | None, device: str) -> dict[str, MetricNetwork]:
-    """Load the networks of LPIPS and DISTS. A path of None downloads torchvision's file on first use."""
+def _evaluate(truth: Folders, methods: Mapping[str, Folders], out: Path, flags: Sequence[str]) -> dict[str, Row]:
+    """Return the methods of each set's metrics.json. The folders of a method may differ only in the set's name."""
+    first = next(iter(truth))
+    words = ['evaluate', '--sets', *(f'{name}={folder}' for name, folder in truth.items()), '--results']
+    words += [f'{method}={folders[first].parent}' for method, folders in methods.items()]
+    if code := dlvr([*words, '--skip-frames', '0', '--crop-border', '0', '--jobs', '1', '--out', str(out), *flags]):
+        raise SystemExit(code)
+    return {name: json.loads((out / name / 'metrics.json').read_bytes())['methods'] for name in truth}
+
+
+def _thinned(folders: Folders) -> Folders:
     return {
-        'lpips': METRICS['lpips'].weights.load(net='alex', weights=alexnet, device=device),
-        'dists': METRICS['dists'].weights.load(weights=vgg16, device=device),
+        name: derive(folder, folder.parent / 'thinned' / name, lambda _, frames: frames[_DISTS_FRAMES])
+        for name, folder in folders.items()
     }
 
 
-def _frames(reader: ClipReader) -> Iterator[np.ndarray]:
-    return (frame for clip in reader.names for frame in reader.read_frames(clip))
-
-
-def score_set(
-    gt: Path, restored: Sequence[Path], networks: Mapping[str, MetricNetwork], journal: Path
-) -> list[dict[str, float]]:
-    """Return the scores of each folder of restored clips, averaged over the clips.
-
-    The three slow metrics use the middle of each clip, because its other frames show nearly the same content. PSNR and
-    tOF skip the first and the last frame. The mosaic and the aliasing are pooled over all frames, since they are noisy
-    on a single crop.
-    """
-    METRICS.setdefault(DINO.name, DINO)
-    truth, results = ClipReader(gt), {folder.name: ClipReader(folder) for folder in restored}
-    found: dict[str, dict[str, list[float]]] = {name: {} for name in results}
-    for length in sorted({truth.num_frames(clip) for clip in truth.names}):
-        clips = [clip for clip in truth.names if truth.num_frames(clip) == length]
-        quick = (['psnr', 'grid', 'tof'], 1) if length > 1 else (['psnr', 'grid'], 0)
-        for metrics, skipped in ((['lpips', 'dists', DINO.name], (length - 1) // 2), quick):
-            settings = {'protocol': Protocol(skip_frames=skipped), 'networks': networks, 'journal': journal}
-            evaluation = EvaluationRun(truth, results, metrics=metrics, clips=clips, num_workers=0, **settings).run()
-            for name, method in evaluation['methods'].items():
-                for metric in metrics:
-                    found[name].setdefault(metric, []).extend(each['mean'][metric] for each in method['clips'].values())
-    for name, reader in results.items():
-        found[name]['mosaic'] = mosaic(_frames(reader))[:1]
-        found[name]['aliasing'] = [aliasing(_frames(reader), _GRID)]
-        found[name]['contrast'] = list(map(coarse_contrast, _frames(reader), _frames(truth)))
-    return [{metric: float(np.mean(values)) for metric, values in found[folder.name].items()} for folder in restored]
+def score(
+    truth: Folders, methods: Mapping[str, Folders], out: Path, args: argparse.Namespace, *, squared_tof: bool = False
+) -> dict[tuple[str, str, str], Row]:
+    """Return the scores by set, method and clip. No frames or borders are skipped, except for DISTS."""
+    device = ['--device', args.device]
+    lpips = ['--lpips-weights', str(args.lpips_weights)] if args.lpips_weights else []
+    dists = ['--dists-weights', str(args.vgg_weights)] if args.vgg_weights else []
+    main = _evaluate(truth, methods, out, ['--metrics', 'lpips', 'psnr', 'tof', 'grid', 'mosaic', *device, *lpips])
+    thinned = {method: _thinned(folders) for method, folders in methods.items()}
+    textures = _evaluate(_thinned(truth), thinned, out / 'dists', ['--metrics', 'dists', *device, *dists])
+    flags = ['--metrics', 'tof', '--tof-norm', 'squared']
+    squared = _evaluate(truth, methods, out / 'squared_tof', flags) if squared_tof else None
+    rows = {}
+    for name, folder in truth.items():
+        for method, folders in methods.items():
+            for clip, found in main[name][method]['clips'].items():
+                row = found['mean'] | textures[name][method]['clips'][clip]['mean']
+                row |= {'flow_mse': squared[name][method]['clips'][clip]['mean']['tof']} if squared else {}
+                frames = (ClipReader(each).read_frames(clip) for each in (folders[name], folder))
+                rows[name, method, clip] = row | color_scores(*frames)
+    return rows

@@ -1,16 +1,19 @@
-"""Contact sheets, curves and blind pairs. Images are BGR uint8 arrays (h, w, 3)."""
+"""Contact sheets and blind pairs. Images are BGR uint8 arrays (h, w, 3)."""
 
 import itertools
 import random
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 
 import numpy as np
 import torch
 
-from dlvr_plugin.data.clips.images import draw_label, line_up
+from dlvr_plugin.data.clips.clip_reader import ClipReader
+from dlvr_plugin.data.clips.images import draw_label, image_bytes, line_up
 
 Crops = Mapping[str, np.ndarray]
 SIZE = 192  # of a crop, in pixels
+_ROWS = 4  # per contact sheet
 
 
 def to_tensor(images: np.ndarray) -> torch.Tensor:
@@ -30,14 +33,20 @@ def grid_corners(shape: Sequence[int], rows: int, columns: int) -> list[tuple[in
     return list(itertools.product(*(sorted({int(start) for start in each}) for each in starts)))
 
 
+def crops_of(folders: Mapping[str, Path], counts: Mapping[str, tuple[int, int]]) -> Crops:
+    """Return crops of the middle frame of each clip. Each set has its own numbers of rows and columns."""
+    crops = {}
+    for name, folder in folders.items():
+        for clip in (reader := ClipReader(folder)).names:
+            (frame,) = reader.read_frames(clip, middle := reader.num_frames(clip) // 2, middle + 1)
+            for top, left in grid_corners(frame.shape, *counts[name]):
+                crops[f'{name}/{clip} y{top} x{left}'] = frame[top : top + SIZE, left : left + SIZE].copy()
+    return crops
+
+
 def zoomed(image: np.ndarray, zoom: int) -> np.ndarray:
     """Magnify an image by repeating its pixels, which hides no artifacts."""
     return image.repeat(zoom, 0).repeat(zoom, 1)
-
-
-def profile_of(frames: np.ndarray) -> np.ndarray:
-    """Stack the middle rows of frames (T, h, w, 3), two pixels high each. Detail that stays in place is vertical."""
-    return frames[:, frames.shape[1] // 2].repeat(2, 0)
 
 
 def contact_sheet(methods: Mapping[str, Crops], names: Sequence[str], zoom: int = 2) -> np.ndarray:
@@ -51,6 +60,13 @@ def contact_sheet(methods: Mapping[str, Crops], names: Sequence[str], zoom: int 
         [labeled(f'{method}: {name}', zoomed(crops[name], zoom)) for method, crops in methods.items()] for name in names
     )
     return np.vstack([line_up(row) for row in rows])
+
+
+def sheet_files(methods: Mapping[str, Crops]) -> dict[str, bytes]:
+    """Return the contact sheets of all crops by file name."""
+    names = list(next(iter(methods.values())))
+    sheets = (contact_sheet(methods, names[start : start + _ROWS]) for start in range(0, len(names), _ROWS))
+    return {f'sheet_{number}.png': image_bytes(Path('sheet.png'), each) for number, each in enumerate(sheets, 1)}
 
 
 def blind_pairs(methods: Mapping[str, Crops], reference: str, seed: int = 0) -> list[tuple[np.ndarray, dict[str, str]]]:

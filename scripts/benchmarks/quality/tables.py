@@ -2,34 +2,32 @@
 
 import csv
 import io
+import re
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
-from statistics import fmean, geometric_mean
+from statistics import fmean
 from typing import Any
 
-from runs import format_mean, markdown
+import numpy as np
+from scipy import stats
 
 Row = Mapping[str, Any]
 # The question 'sharp' asks for overall quality. Stored ratings contain that key.
 QUESTIONS = {'sharp': ('preferred', 'rated worse'), 'natural': ('more natural', 'less natural')}
 RATERS = 3  # per question
+START, TRUTH = 'Starting model', 'Ground truth'
 COLUMNS = {  # the heading and the decimals
     'lpips': ('LPIPS ↓', 3),
     'dists': ('DISTS ↓', 3),
-    'dinov2': ('DINOv2 ↓', 3),
     'psnr': ('PSNR (dB) ↑', 2),
-    'psnr_y': ('Y-PSNR (dB) ↑', 2),
-    'mosaic': ('Mosaic (%) ↓', 1),
-    'aliasing': ('Aliasing ↓', 2),
-    'grid': ('Grid (%) ↓', 2),
-    'contrast': ('Contrast', 2),
     'tof': ('tOF ↓', 3),
+    'grid': ('Grid (%) ↓', 2),
+    'mosaic': ('Mosaic (%) ↓', 1),
     'chroma_noise': ('Color noise', 2),
     'color_drift': ('Cast ↓', 2),
-    'minutes': ('Minutes', 0),
 }
-_CLIP_COLUMNS = ('lpips', 'dists', 'psnr', 'psnr_y', 'mosaic', 'grid', 'tof')
+_LARGEST_PSNR_LOSS = 0.8  # in dB, for a weight that the search may choose
 
 
 def csv_bytes(rows: Sequence[Row]) -> bytes:
@@ -54,35 +52,57 @@ def grouped(rows: Iterable[Row], *keys: str) -> dict[tuple[Any, ...], list[Row]]
     return groups
 
 
-def score_table(rows: Sequence[Row]) -> str:
-    """Format one line per set and method, with 95% Student intervals if there are several seeds.
-
-    Rows for single clips are averaged.
-    """
-    if any('clip' in row for row in rows):
-        rows = [
-            {'set': name, 'method': method, **{key: fmean(float(row[key]) for row in clips) for key in _CLIP_COLUMNS}}
-            for (name, method), clips in grouped(rows, 'set', 'method').items()
-        ]
-    shown = {key: column for key, column in COLUMNS.items() if any(row.get(key, '') != '' for row in rows)}
-    lines, previous = [], None
-    for (name, method), runs in grouped(rows, 'set', 'method').items():
-        values = ([float(run[key]) for run in runs if run.get(key, '') != ''] for key in shown)
-        means = map(format_mean, values, (digits for _, digits in shown.values()))
-        lines.append(['' if name == previous else name, method, *means])
-        previous = name
-    return markdown(['Set', 'Method', *(heading for heading, _ in shown.values())], lines)
+def format_mean(values: Sequence[float], digits: int, sign: str = '') -> str:
+    """Format the mean over runs, with a 95% Student interval if there are several. ``sign`` is '+' or empty."""
+    if not values or np.isnan(values).any():
+        return ''
+    interval = f' ± {stats.t.ppf(0.975, len(values) - 1) * stats.sem(values):.{digits}f}' if len(values) > 1 else ''
+    return f'{round(fmean(values), digits) + 0.0:{sign}.{digits}f}{interval}'  # adding zero turns -0 into 0
 
 
-def best_method(rows: Sequence[Row]) -> str:
-    """Return the method with the lowest geometric mean of the perceptual metrics, since each favors its own network.
+def markdown(headings: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
+    """Format a Markdown table whose cells stay plain text."""
+    escaped = ([re.sub(r"([^\w ,.:%'+±-])", r'\\\1', cell) for cell in row] for row in rows)
+    heading, *lines = (f'| {" | ".join(line)} |\n' for line in (headings, *escaped))
+    return ''.join((heading, '|---' * len(headings), '|\n', *lines))
 
-    Differences below 1% count as ties, and the higher PSNR decides them.
-    """
-    runs, keys = grouped(rows, 'method'), ('lpips', 'dists', 'dinov2')
-    means = {name: geometric_mean(float(row[key]) for row in each for key in keys) for name, each in runs.items()}
-    tied = (name for name, mean in means.items() if mean < 1.01 * min(means.values()))
-    return max(tied, key=lambda name: fmean(float(row['psnr']) for row in runs[name]))[0]
+
+def mean_of(clips: Sequence[Row], key: str) -> float:
+    """Return the mean of a column."""
+    return fmean(float(clip[key]) for clip in clips)
+
+
+def change(key: str, before: float, after: float) -> float:
+    """Return the change of a score, in dB for PSNR and otherwise in percent."""
+    return after - before if key == 'psnr' else 100 * (after / before - 1)
+
+
+def change_table(rows: Sequence[Row]) -> str:
+    """Format the scores of each set's starting model, and how each run changes them. Artifact scores are absolute."""
+    lines, keys, artifacts = [], ('lpips', 'dists', 'psnr', 'tof'), ('grid', 'mosaic')
+    for (name,), of_set in grouped(rows, 'set').items():
+        start = grouped(of_set, 'method')[START,]
+        for (method,), clips in grouped(of_set, 'method').items():
+            cells = []
+            for key in (*keys, *artifacts):
+                means = [mean_of(each, key) for each in grouped(clips, 'seed').values()]
+                if method == START or key in artifacts:
+                    cells.append(format_mean(means, COLUMNS[key][1]))
+                else:
+                    changes = [change(key, mean_of(start, key), each) for each in means]
+                    cells.append(format_mean(changes, 2, '+') if key == 'psnr' else f'{format_mean(changes, 0, "+")}%')
+            lines.append([name.partition('_')[0] if method == START else '', method, *cells])
+    return markdown(['Set', 'Run', *(COLUMNS[key][0] for key in (*keys, *artifacts))], lines).replace(' ± ', ' ±')
+
+
+def chosen_weights(rows: Sequence[Row]) -> list[str]:
+    """Return the run of a search with the best LPIPS per loss. A run that loses too much PSNR is ranked by that."""
+    runs = {method: clips for (method,), clips in grouped(rows, 'method').items()}
+    lowest = mean_of(runs.pop(START), 'psnr') - _LARGEST_PSNR_LOSS
+    best: dict[str, str] = {}
+    for name in sorted(runs, key=lambda x: (max(lowest - mean_of(runs[x], 'psnr'), 0), mean_of(runs[x], 'lpips'))):
+        best.setdefault(name.rpartition(' x ')[0], name)
+    return [name for name in runs if name in best.values()]
 
 
 def wins_and_losses(answers: Sequence[Row]) -> list[tuple[int, int]]:

@@ -1,6 +1,6 @@
-"""Rebuild a small model or a control, and write it to experiments/edvr_s/NAME.safetensors.
+"""Rebuild a small model, and write it to experiments/edvr_s/NAME.safetensors.
 
-The edvr-s models and the controls upscale, and the ovd-s models deblur. A pixel model is the last stage of pretrain.py.
+The edvr-s models upscale, and ovd-s-pixel deblurs. A pixel model is the last stage of pretrain.py.
 The others fine-tune it with BasicSR's script, on an LMDB dataset of the same material (2 GB with its frames). They
 start from the shipped weights. The command downloads the data. Run it again to resume.
 """
@@ -32,32 +32,18 @@ from dlvr_plugin.weights.checkpoint import DESCRIPTION, describe_network, read_w
 from dlvr_plugin.weights.model_zoo import bundled_file
 
 LAST_STAGES = {'edvr-s-pixel': 'sr_stage_4', 'ovd-s-pixel': 'deblur_stage_6'}
-# The start of each fine-tuned model, its option file, and the changes to that file.
-FINE_TUNED = {
-    'edvr-s-learned': ('edvr-s-pixel', 'train_EDVR_S_learned.yml'),
-    'edvr-s-paper': ('edvr-s-pixel', 'train_EDVR_S_paper.yml'),
-    'control-l1': ('edvr-s-pixel', 'train_EDVR_S_learned.yml', 'train:perceptual_opt=~'),
-    'control-paper': ('edvr-s-pixel', 'train_EDVR_S_paper.yml', 'train:perceptual_opt=~'),
-    'ovd-s-learned': ('ovd-s-pixel', 'train_OVD_S_learned.yml'),
-    'ovd-s-paper': ('ovd-s-pixel', 'train_OVD_S_paper.yml'),
-    'ovd-s-joint': (
-        'ovd-s-pixel',
-        'train_OVD_S_paper.yml',
-        'train:discriminative_opt:bn_statistics=joint',
-        'network_t:color_init_scale=1',
-    ),
-    'ovd-s-l1': ('ovd-s-pixel', 'train_OVD_S_learned.yml', 'train:perceptual_opt=~'),
-}
+FINE_TUNED = {'edvr-s-learned': 'train_EDVR_S_learned.yml', 'edvr-s-paper': 'train_EDVR_S_paper.yml'}
+_START = 'edvr-s-pixel'
 
 
 def pretraining_of(name: str) -> Run:
     """Return the last pretraining stage of a model."""
-    return RUNS[LAST_STAGES[FINE_TUNED[name][0] if name in FINE_TUNED else name]]
+    return RUNS[LAST_STAGES[_START if name in FINE_TUNED else name]]
 
 
-def pack(name: str, weights: Mapping[str, Tensor], run: Run | None = None) -> bytes:
-    """Return a safetensors file with float16 weights, and the architecture of ``run`` or else of the named model."""
-    run = run or pretraining_of(name)
+def pack(name: str, weights: Mapping[str, Tensor]) -> bytes:
+    """Return a safetensors file with float16 weights, and the architecture of the named model."""
+    run = pretraining_of(name)
     scale = SCALE if run.task == 'sr' else 1
     description = describe_network({'name': name, 'scale': scale, 'network_g': run.network}, 'net_g')
     return save(
@@ -83,11 +69,9 @@ def run_module(*words: str | Path) -> None:
 def fine_tune(name: str, device: str) -> Path:
     """Prepare the dataset and train, unless that is done. Return the last checkpoint."""
     os.environ['DLVR_ROOT'] = os.getcwd()
-    start, file, *changes = FINE_TUNED[name]
-    options = HERE.parents[2] / 'options/published' / file
-    weights = bundled_file(start)
-    check_origin(Path('experiments', name), [hash_file(weights), yaml.safe_load(options.read_bytes()), changes])
-    changes += [f'name={name}', f'num_gpu={int(device == "cuda")}']
+    options = HERE.parents[2] / 'options/published' / FINE_TUNED[name]
+    check_origin(Path('experiments', name), [hash_file(bundled_file(_START)), yaml.safe_load(options.read_bytes())])
+    changes = [f'name={name}', f'num_gpu={int(device == "cuda")}']
     run_module('dlvr_plugin.cli', 'data', 'prepare', *write_clips(DATA, pretraining_of(name)))
     run_module('basicsr.train', '-opt', options, '--auto_resume', '--force_yml', *changes)
     return Path('experiments', name, 'models/net_g_latest.pth')
