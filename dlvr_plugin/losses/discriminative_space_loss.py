@@ -25,7 +25,14 @@ from dlvr_plugin.losses.loss_network_file import build_loss_network
 from dlvr_plugin.losses.matching_loss import Features, MatchingLoss, Shift, check_architecture
 from dlvr_plugin.method.frames.antialiasing import antialiasing_terms
 from dlvr_plugin.method.frames.inputs import MIN_SIZE
-from dlvr_plugin.method.paper.bundled_t import BUNDLED_T, PAPER_RATE, TUNED_RATE, at_full_scale, is_bundled
+from dlvr_plugin.method.paper.bundled_t import (
+    BUNDLED_T,
+    PAPER_RATE,
+    TUNED_RATE,
+    at_full_scale,
+    is_bundled,
+    tuned_antialiasing_weight,
+)
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching, total_loss
 from dlvr_plugin.method.paper.huber import Weight
 from dlvr_plugin.method.paper.joint_step import weights_copied
@@ -36,8 +43,6 @@ from dlvr_plugin.method.trainer_support.scalar_loss import as_scalar_loss
 
 LEARNING_DEFAULTS = {'lr': PAPER_RATE, 'bn_statistics': 'joint', 'init_t_iters': 0, 'synchronize': True}
 """The arguments that require ``train_t``, with the values that a frozen T also accepts."""
-_PLAIN = {'lr': PAPER_RATE, 'antialiasing_weight': 0.0, 'full_scale': False}
-_TUNED = {'lr': TUNED_RATE, 'antialiasing_weight': 0.01, 'full_scale': True}
 
 
 class DiscriminativeSpaceLoss(MatchingLoss):
@@ -74,7 +79,7 @@ class DiscriminativeSpaceLoss(MatchingLoss):
         synchronize: If true, all processes of a distributed run train one T, and must make the same number of training
             calls. If false, each process trains its own T.
         antialiasing_weight: Weight of the terms of ``AntialiasingLoss``, which ``loss_weight`` multiplies. None uses
-            the tuned default 0.01, or else 0.
+            the tuned default, which is ``content_weight`` times ``delta``, or else 0.
         grid_period: The argument of that name of ``AntialiasingLoss``.
         full_scale: Whether to multiply the features of T's fourth layer by 8/3, which undoes the scaling of the
             bundled T. None does so only as a tuned default. T's weights keep their scale, so T can be frozen later.
@@ -118,16 +123,15 @@ class DiscriminativeSpaceLoss(MatchingLoss):
         check_arguments(DiscriminativeSpaceLoss, {'train_t': train_t, 'grid_period': grid_period, **learning, **given})
         super().__init__(loss_weight, random_shift, flips, matching)
         start = str(BUNDLED_T) if path is None and not network_t else path
-        is_tuned = bool(train_t and start and is_bundled(start)) and random_shift != 0
-        settings: dict[str, Any] = {
-            name: (_TUNED if is_tuned else _PLAIN)[name] if value is None else value for name, value in given.items()
-        }
-        self.antialiasing_weight, self.full_scale = settings['antialiasing_weight'], settings['full_scale']
-        self.grid_period = grid_period
+        self.antialiasing_weight, self.grid_period, self.full_scale = (
+            antialiasing_weight or 0.0,
+            grid_period,
+            bool(full_scale),
+        )
         if train_t:
             check_architecture(network_t)
             self.defaulted += [name for name, value in given.items() if value is None]
-            learning['lr'] = settings['lr']
+            learning['lr'] = PAPER_RATE if lr is None else lr
             self.learning = LearningT(partial(build_loss_network, start, param_key, network_t), **learning)
             origin = 'random' if start is None else f'from {path or "the bundled T"}'
             get_logger().info(f'{type(self).__name__} trains its loss network T. Its initial weights are {origin}.')
@@ -136,6 +140,14 @@ class DiscriminativeSpaceLoss(MatchingLoss):
         else:
             self._freeze(path, param_key, network_t)
         self._set_matching(matching)
+        if train_t and start and is_bundled(start) and random_shift != 0:
+            self._set_defaults(
+                lr=TUNED_RATE, antialiasing_weight=tuned_antialiasing_weight(self.matching), full_scale=True
+            )
+
+    def _set_defaults(self, **settings: Any) -> None:
+        for name in settings.keys() & self.defaulted:
+            setattr(self, name, settings[name])
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self.learning, name) if self._is_of_learning(name) else super().__getattr__(name)
@@ -144,9 +156,9 @@ class DiscriminativeSpaceLoss(MatchingLoss):
         if not self._is_of_learning(name):
             super().__setattr__(name, value)
         elif name == 'net_t':
-            if value is not self.net_t and 'full_scale' in self.defaulted:
-                self.full_scale = False  # only the bundled T is scaled
-            self.learning.replace_network(checked_network(value))
+            if checked_network(value) is not self.net_t and self.full_scale:  # the tuned defaults are for the bundled T
+                self._set_defaults(lr=PAPER_RATE, antialiasing_weight=0.0, full_scale=False)
+            self.learning.replace_network(value)
         else:
             check_value(name, value, Weight)
             self.learning.lr = value
@@ -221,7 +233,9 @@ class DiscriminativeSpaceLoss(MatchingLoss):
         )
 
     def _scaled(self, features: Features) -> Features:
-        return at_full_scale(features) if self.full_scale else features
+        # At its full scale, a T that the caller has frozen would cause a grid.
+        is_halted = 'full_scale' in self.defaulted and not any(each.requires_grad for each in self.net_t.parameters())
+        return at_full_scale(features) if self.full_scale and not is_halted else features
 
     def _penalty(self, output: Tensor, gt: Tensor) -> Tensor | float:
         """Return the weighted antialiasing terms of the result of ``_as_clips``."""

@@ -154,7 +154,8 @@ def _find_changes(state: Mapping[str, Any], values: Mapping[str, Any]) -> list[D
 def _keeps_moments(change: Difference) -> bool:
     """Return True for a change of the optimizer after which each tensor can continue with its saved moments."""
     is_type = re.fullmatch(r'train\.optim_\w+\.type', dotted(change.key))
-    return bool(is_type) and change.before in _SAME_MOMENTS and change.after in _SAME_MOMENTS
+    absent = 'Adam' if change.key[1:2] == ('optim_t',) else None
+    return bool(is_type) and all((each or absent) in _SAME_MOMENTS for each in (change.before, change.after))
 
 
 def _differences(

@@ -51,6 +51,8 @@ train:
     gamma: 0.5
   init_t_iters: 1500
   total_iter: 1500
+  discriminative_opt:
+    random_shift: 0  # as in the paper
 
 logger:
   print_freq: 100

@@ -37,7 +37,24 @@ def built(opt):
 def test_antialiasing_terms_are_not_added_twice(opt):
     assert built(opt).cri_perceptual.antialiasing_weight == 0.01
     opt['train']['pixel_opt'] = {'type': 'AntialiasingLoss', 'l1_weight': 1}
-    assert built(opt).cri_perceptual.antialiasing_weight == 0
+    for given in ({}, {'antialiasing_weight': None}):
+        opt['train']['perceptual_opt'] = LEARNING | given
+        assert built(opt).cri_perceptual.antialiasing_weight == 0
+
+
+@pytest.mark.parametrize('pixel', [{'type': 'L1Loss', 'loss_weight': 0.01}, {'type': 'MSELoss'}, None])
+def test_antialiasing_terms_of_the_model_follow_its_feature_losses(opt, pixel):
+    as_model(opt)['train']['pixel_opt'] = pixel
+    assert built(opt).perceptual_loss.loss_weight == 0.01
+
+
+@pytest.mark.extended
+def test_rate_of_t_can_be_set_on_resuming(entry_point, opt, tmp_path):
+    assert entry_point(as_model(opt)) == 0
+    opt['train'].update(total_iter=4, optim_t={'type': 'Adam', 'lr': 2e-5, 'betas': [0.9, 0.99]})
+    assert entry_point(opt, '--auto_resume') == 0
+    state = torch.load(tmp_path / 'experiments/tiny/training_states/4.state', weights_only=True)
+    assert state['optimizers'][-1]['param_groups'][0]['lr'] == 2e-5
 
 
 def test_antialiasing_terms_follow_the_scale(opt):

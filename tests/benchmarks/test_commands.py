@@ -41,6 +41,7 @@ def test_wrong_arguments_are_rejected_before_training(words, monkeypatch, capsys
     [
         (['losses', 'lpips'], "no row 'lpips'.*'LPIPS'"),
         (['frozen_t', '--search'], 'has a weight'),
+        (['losses', '--search', '--rate'], 'does not apply'),
         (['losses', 'LPIPS', '--rate'], 'rated row'),
     ],
 )

@@ -30,6 +30,8 @@ def batch(output=(2,), gt=(2, 3)):
     [
         ({}, TUNED),
         ({'path': 'bundled_t', 'random_shift': 8}, TUNED),
+        ({'delta': 0.001, 'content_weight': 2}, (3e-5, 0.002, True)),
+        ({'delta': 1.0}, (3e-5, 0.03, True)),
         ({'random_shift': 0}, PLAIN),
         ({'network_t': TINY}, PLAIN),
         ({'lr': 0.0, 'antialiasing_weight': 0, 'full_scale': False}, (0, 0, False)),
@@ -86,12 +88,19 @@ def test_activation_checkpointing_keeps_the_gradient():
     torch.testing.assert_close(*(torch.autograd.grad(each, output) for each in (found, second(output.sin(), gt))))
 
 
-def test_assigned_t_is_not_scaled():
+def test_assigned_t_gets_the_plain_settings():
     criterion = DiscriminativeSpaceLoss(train_t=True)
     criterion.net_t = criterion.net_t
     assert criterion.full_scale
     criterion.net_t = LossNetT(num_feat=(4, 4, 4, 4), num_feat_classifier=4)
-    assert not criterion.full_scale
+    assert settings_of(criterion) == PLAIN
+
+
+def test_t_that_the_caller_freezes_has_the_scale_of_a_frozen_loss():
+    halted, frozen = DiscriminativeSpaceLoss(train_t=True), DiscriminativeSpaceLoss(antialiasing_weight=0.01)
+    halted.net_t.requires_grad_(False)
+    with torch.no_grad():
+        assert halted(*batch()) == frozen(*batch())
 
 
 def test_pickled_loss_of_an_earlier_release_keeps_the_plain_settings():

@@ -5,11 +5,13 @@ from pathlib import Path
 
 from torch import Tensor, nn
 
+from dlvr_plugin.method.paper.feature_matching import FeatureMatching
 from dlvr_plugin.weights.model_zoo import LOSS_NETWORK, bundled_file, resolve_weights
 
 BUNDLED_T = bundled_file(LOSS_NETWORK)
 PAPER_RATE, TUNED_RATE = 1e-5, 3e-5
 """The learning rates of T in the paper, and for training the bundled T."""
+_LARGEST_SLOPE = 0.03  # a Huber loss with a larger delta is quadratic for most errors
 _SCALED_LAYER, _SCALE = 3, 3 / 8  # scripts/bundled_model/pack_t.py explains the factor
 
 
@@ -21,6 +23,11 @@ def is_bundled(path: str | Path) -> bool:
 def at_full_scale(features: Sequence[Tensor]) -> list[Tensor]:
     """Undo the scaling of the bundled T's fourth layer, which suits only a frozen T."""
     return [each / _SCALE if index == _SCALED_LAYER else each for index, each in enumerate(features)]
+
+
+def tuned_antialiasing_weight(matching: FeatureMatching) -> float:
+    """Return the weight of the antialiasing terms that keeps their balance with the feature losses."""
+    return float(matching.content_weight) * min(matching.delta, _LARGEST_SLOPE)
 
 
 def narrowed(weights: Mapping[str, Tensor], net_t: nn.Module) -> dict[str, Tensor]:

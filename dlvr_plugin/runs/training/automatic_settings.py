@@ -16,7 +16,7 @@ from dlvr_plugin.core.typed_values import as_yaml
 from dlvr_plugin.core.wrappers import Function, wrap
 from dlvr_plugin.method.frames.inputs import MIN_SIZE
 from dlvr_plugin.method.frames.random_shift import fitting_shift
-from dlvr_plugin.method.paper.bundled_t import TUNED_RATE, is_bundled
+from dlvr_plugin.method.paper.bundled_t import TUNED_RATE, is_bundled, tuned_antialiasing_weight
 from dlvr_plugin.method.recipes.builtin import SETTINGS
 from dlvr_plugin.method.trainer_support.self_training_t import BETAS
 from dlvr_plugin.options.yaml_reader import dotted, value_at
@@ -84,10 +84,10 @@ def _tune_bundled_t(model: Any, setup: Setup) -> bool:
     """Give the model the tuned defaults of ``DiscriminativeSpaceLoss``. Return True if they apply."""
     train, file = model.opt['train'], setup.path('pretrain_network_t')
     given = train.get('discriminative_opt') or {}
-    if given.get('random_shift') == 0 or not choose(model, 'tunes_bundled_t', bool(file) and is_bundled(file)):
+    if not choose(model, 'tunes_bundled_t', bool(file) and is_bundled(file) and given.get('random_shift') != 0):
         return False
     side = number(value_at(setup.opt, ('datasets', 'train', 'gt_size')), 64)
-    shift = given.get('random_shift') or fitting_shift(int(side), MIN_SIZE)
+    shift = given.get('random_shift', fitting_shift(int(side), MIN_SIZE))
     matching = {
         k: x for k, x in {'random_shift': shift, 'flips': shift > 0, 'full_scale': True}.items() if k not in given
     }
@@ -96,7 +96,10 @@ def _tune_bundled_t(model: Any, setup: Setup) -> bool:
         {} if train.get('optim_t') else {'optim_t': {'type': 'Adam', 'lr': TUNED_RATE, 'betas': [*BETAS]}}
     )
     if 'perceptual_opt' not in train and not _has_antialiasing(setup):
-        sections['perceptual_opt'] = {'type': 'AntialiasingLoss'}
+        sections['perceptual_opt'] = {
+            'type': 'AntialiasingLoss',
+            'loss_weight': tuned_antialiasing_weight(model.options.matching),
+        }
     train.update(sections)
     if chosen := sections | ({'discriminative_opt': matching} if matching else {}):
         get_logger().info(
@@ -107,7 +110,7 @@ def _tune_bundled_t(model: Any, setup: Setup) -> bool:
 
 def _avoid_second_antialiasing(setup: Setup, features: list[Loss]) -> None:
     for loss in features if _has_antialiasing(setup) else ():
-        if loss.leaves_default('antialiasing_weight') and loss.arguments['train_t']:
+        if loss.arguments.get('train_t') and loss.arguments.get('antialiasing_weight', 0) is None:
             _set_default(loss, 'antialiasing_weight', 0.0, 'because another loss contains these terms')
 
 

@@ -4,7 +4,10 @@ experiments.yml lists the tables and their rows. The command uses a GPU if there
 scores, contact sheets and the tables of dlvr evaluate to results/benchmark/TABLE. Run it again to resume, or to count
 new answers of raters. Once the data is prepared, several commands with --train-only can train different rows at once.
 
-To update the docs, copy TABLE.csv to the folder results beside this script, and run scripts/generate_docs.py.
+A run is reused if its options are the same, so move its folder in experiments after you change the code or the data.
+
+Only a whole table writes TABLE.csv. To update the docs, copy that file to the folder results beside this script, and
+run scripts/generate_docs.py.
 """
 
 import argparse
@@ -47,6 +50,8 @@ def select(args: argparse.Namespace) -> Table:
     table = table.only(args.rows) if args.rows else table
     if args.search and not any(row.weighted for row in table.rows.values()):
         raise InvalidValueError(f'--search: no selected row of {args.table} has a weight. Use the table losses.')
+    if args.rate and args.search:
+        raise InvalidValueError('--rate does not apply to the runs of --search. Remove one of these flags.')
     if args.rate and table.rated not in table.rows:
         raise InvalidValueError(f"--rate requires the table's rated row, which is {table.rated!r}. Select that row.")
     return table.search() if args.search else table
@@ -107,7 +112,8 @@ def main(args: argparse.Namespace) -> None:
         for (name, method, clip), values in scores.items()
     ]
     files = sheet_files({**crops, TRUTH: crops_of(truth, {name: SETS[name].crops for name in truth})})
-    write_outputs({out / name: x for name, x in {f'{out.name}.csv': csv_bytes(rows), **files}.items()}, sync=False)
+    files['selection.csv' if args.rows or args.seeds else f'{out.name}.csv'] = csv_bytes(rows)
+    write_outputs({out / name: content for name, content in files.items()}, sync=False)
     print(f'\n{change_table(rows)}\nLook at the contact sheets in {out}.')
     if args.search:
         print('Set these factors in experiments.yml:', *chosen_weights(rows), sep='\n  ')
