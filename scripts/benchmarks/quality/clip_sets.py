@@ -40,7 +40,7 @@ class ClipSet(NamedTuple):
 
 
 SETS = {
-    'DAVIS': ClipSet('DAVIS', (1, 1)),
+    'DAVIS': ClipSet('DAVIS', (1, 2)),
     'DAVIS_crops': ClipSet('DAVIS', (1, 1), size=(192, 256)),
     'Vid4': ClipSet('Vid4', (2, 2)),
     'REDS': ClipSet('REDS', (2, 4)),

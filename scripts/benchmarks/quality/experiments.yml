@@ -79,6 +79,7 @@ learning_basicvsr:
 learning_edvr:
   start: edvr-s-pixel
   sets: [DAVIS]
+  rated: Tuned defaults
   shared:
     file: &edvr train_EDVR_S_mixed_losses.yml
     options: {train.perceptual_opt.train_t: true}
