@@ -18,7 +18,7 @@ from tests.conftest import make_clip
 from tests.helpers import REPOSITORY, save_backbone
 from tests.warm_python import run_python
 
-experiments, tables = map(import_script, ('experiments', 'tables'))
+plans, tables = map(import_script, ('plan', 'tables'))
 RESULTS = QUALITY / 'results'
 
 # The command without its downloads.
@@ -63,7 +63,7 @@ def test_search_chooses_the_best_lpips_within_the_psnr_limit():
 
 def test_search_varies_all_weights_of_a_row_on_the_validation_clips(monkeypatch):
     monkeypatch.chdir(REPOSITORY)
-    table = experiments.read_table('losses').only(['VGG16 and GAN'])
+    table = plans.read_table('losses').only(['VGG16 and GAN'])
     search, full = table.search(), table.rows['VGG16 and GAN'].options_for(0)['train']
     train = search.rows['VGG16 and GAN x 3'].options_for(0)['train']
     assert (search.sets, train['total_iter']) == (['DAVIS'], full['total_iter'] // 4)
@@ -73,7 +73,7 @@ def test_search_varies_all_weights_of_a_row_on_the_validation_clips(monkeypatch)
 
 @pytest.mark.parametrize('file', sorted(RESULTS.glob('*.csv')), ids=lambda file: file.stem)
 def test_stored_scores_belong_to_rows_of_their_table(file):
-    table = experiments.read_table(file.stem.removesuffix('_ratings').removesuffix('_losses'))
+    table = plans.read_table(file.stem.removesuffix('_ratings').removesuffix('_losses'))
     labels = {*table.rows, *(f'{label} {i}' for label, each in table.rows.items() for i in each.checkpoints)}
     for each in tables.read_csv(file):
         assert {each.get('method'), each.get('rival')} - {None} <= labels
@@ -88,7 +88,7 @@ def run(tmp_path):
     torch.save(DistsNetwork().state_dict(), tmp_path / 'vgg.pth')
 
     def run(table, *words, **changes):
-        plan = {table: experiments.PLAN[table] | changes}
+        plan = {table: plans.PLAN[table] | changes}
         plan[table]['shared'] = plan[table]['shared'] | {'iterations': 2}
         (tmp_path / 'scripts/benchmarks/quality/experiments.yml').write_text(yaml.safe_dump(plan, sort_keys=False))
         command = ['-c', OFFLINE, table, *words, '--lpips-weights', 'alex.pth', '--vgg-weights', 'vgg.pth']

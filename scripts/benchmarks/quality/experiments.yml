@@ -1,4 +1,4 @@
-# The tables of run.py. experiments.py describes the keys, and clip_sets.py the sets. A table's section shared applies
+# The tables of run.py. plan.py describes the keys, and clip_sets.py the sets. A table's section shared applies
 # to all its rows.
 
 # Each loss gets the same data, layers and training time, so cheaper losses get more iterations.

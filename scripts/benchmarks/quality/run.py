@@ -17,8 +17,8 @@ from pathlib import Path
 
 from blending import blend_like
 from clip_sets import SETS, prepare_truth, restore
-from experiments import PLAN, Table, read_table
 from flags import parse_flags
+from plan import PLAN, Table, read_table
 from ratings import write_ratings
 from safetensors.torch import save
 from scores import Folders, score

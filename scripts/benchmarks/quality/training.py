@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import yaml
-from experiments import Experiment
+from plan import Experiment
 from tables import Row
 
 from dlvr_plugin.core.filesystem.files import make_folder
