@@ -95,7 +95,7 @@ def tiny_options(clip_root: Path, *, name: str = 'tiny', init_t_iters: int = 1, 
 
 def as_in_the_paper(train: dict[str, Any]) -> None:
     """Remove the demo's tuning for short runs from a ``train`` section."""
-    del train['ema_decay'], train['scheduler_t'], train['discriminative_opt']['random_shift']
+    del train['ema_decay'], train['scheduler_t'], train['discriminative_opt']['random_shift'], train['perceptual_opt']
     train['scheduler'] = {'type': 'MultiStepLR', 'milestones': [1000000], 'gamma': 0.5}
     train['pixel_opt'].update(loss_weight=1.0)
     train['optim_g']['lr'] = train['optim_t']['lr'] = 1e-4
