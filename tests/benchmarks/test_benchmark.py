@@ -1,6 +1,7 @@
 """The benchmark's tables, and runs of its command on generated clips."""
 
 import os
+import re
 import shutil
 
 import cv2
@@ -73,7 +74,8 @@ def test_search_varies_all_weights_of_a_row_on_the_validation_clips(monkeypatch)
 
 @pytest.mark.parametrize('file', sorted(RESULTS.glob('*.csv')), ids=lambda file: file.stem)
 def test_stored_scores_belong_to_rows_of_their_table(file):
-    table = plans.read_table(file.stem.removesuffix('_ratings').removesuffix('_losses'))
+    table = plans.read_table(re.sub('_(ratings|losses|search)$', '', file.stem))
+    table = table.search() if file.stem.endswith('_search') else table.for_raters()
     labels = {*table.rows, *(f'{label} {i}' for label, each in table.rows.items() for i in each.checkpoints)}
     for each in tables.read_csv(file):
         assert {each.get('method'), each.get('rival')} - {None} <= labels

@@ -1,5 +1,6 @@
 """Formats the stored results as the tables of the README and the docs."""
 
+import json
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -11,6 +12,16 @@ _HEADLINE = {  # the label and the training time of each run
     'basicvsr-replication': ("Our full run: BasicVSR, with the paper's method", '2.7 hours'),
     'Frozen T': ('Our short run: BasicVSR, with the bundled T', '2.7 minutes'),
 }
+_COSTS = {  # each row's names in the output of speed/losses.py, and the weights that it downloads
+    'Only L1': ([], 'None'),
+    'VGG16': (['VGG16'], '528 MB'),
+    'VGG16 and GAN': (['VGG16', 'U-Net GAN'], '528 MB'),
+    'LPIPS': (['LPIPS, AlexNet'], '233 MB'),
+    'LPIPS and AntialiasingLoss': (['LPIPS, AlexNet', 'AntialiasingLoss'], '233 MB'),
+    "The paper's losses, frozen T": (['Frozen T, windows'], 'None'),
+    "The paper's losses, learning T": (['Learning T, windows'], 'None'),
+    'The learned loss': (['LearnedPerceptualLoss'], 'None'),
+}
 _STARTS = {'basicvsr': 'BasicVSR', 'edvr': 'Small EDVR'}
 
 
@@ -21,6 +32,7 @@ def doc_table(files: str, view: str | None) -> str:
     views = {
         'study': lambda: study_table(Path(files).stem, rows),
         'absolute': lambda: absolute_table(rows),
+        'costs': lambda: change_table(rows, _costs()),
         'headline': lambda: headline_table(rows),
         'full_runs': lambda: full_run_table(list(tables.values())),
     }
@@ -29,6 +41,15 @@ def doc_table(files: str, view: str | None) -> str:
     if files.endswith('ratings.csv'):
         return rating_table([_named(row, file) for file, each in tables.items() for row in each])
     return change_table([_named(row, file) for file, each in tables.items() for row in each] if ',' in files else rows)
+
+
+def _costs() -> dict[str, dict[str, str]]:
+    timed = json.loads((RESULTS / 'losses_cost.json').read_bytes())
+    seconds = {label: sum(timed[name]['seconds'] for name in names) for label, (names, _) in _COSTS.items() if names}
+    return {
+        'Call (s) ↓': {label: f'{each:.2f}' for label, each in seconds.items()},
+        'Download': {label: size for label, (_, size) in _COSTS.items()},
+    }
 
 
 def _named(row: Row, file: str) -> Row:

@@ -6,17 +6,19 @@ losses:
   start: basicvsr-reds
   sets: [Vid4, REDS]
   rated: &learning The paper's losses, learning T
+  also_rated: [basicvsr-replication]
   shared:
     file: &basicvsr train_BasicVSR_mixed_losses.yml
     options:
       datasets.train.batch_size_per_gpu: 4
       datasets.train.gt_frames: middle
+      train.amp: bf16  # on a CPU without bfloat16 instructions, remove this line
       train.pixel_opt: {type: L1Loss}
     weighted: [train.perceptual_opt.loss_weight]
   rows:
-    Only L1: {iterations: 5100, options: {train.perceptual_opt: ~}, weighted: []}
+    Only L1: {iterations: 8300, options: {train.perceptual_opt: ~}, weighted: []}
     VGG16:  # the layers and weights of BasicSR's files for Real-ESRGAN
-      iterations: 1370
+      iterations: 930
       options:
         train.perceptual_opt: &vgg
           type: PerceptualLoss
@@ -25,7 +27,7 @@ losses:
           perceptual_weight: 1.0
       weighted: [train.perceptual_opt.perceptual_weight]
     VGG16 and GAN:
-      iterations: 330
+      iterations: 256
       options:
         model_type: SRGANModel
         network_d: {type: UNetDiscriminatorSN, num_in_ch: 3}
@@ -34,14 +36,14 @@ losses:
         train.gan_opt: {type: GANLoss, gan_type: vanilla, loss_weight: 0.1}
       weighted: [train.perceptual_opt.perceptual_weight, train.gan_opt.loss_weight]
     LPIPS:
-      iterations: 4700
+      iterations: 7200
       options:
         train.perceptual_opt: &lpips {type: LPIPSLoss, net: alex, loss_weight: 0.3, random_shift: 16}
     LPIPS and AntialiasingLoss:
-      iterations: 4550
+      iterations: 6200
       options: {train.pixel_opt: {type: AntialiasingLoss, l1_weight: 1.0}, train.perceptual_opt: *lpips}
     The paper's losses, frozen T:
-      iterations: 3850
+      iterations: 6100
       options:
         datasets.train.gt_frames: all
         train.pixel_opt: {type: HuberLoss}
@@ -53,7 +55,7 @@ losses:
         train.pixel_opt: {type: HuberLoss}
         train.perceptual_opt: {type: DiscriminativeSpaceLoss, loss_weight: 1.0, train_t: true}
     The learned loss:
-      iterations: 3800
+      iterations: 5350
       options: {train.perceptual_opt: {type: LearnedPerceptualLoss, loss_weight: 1.0}}
 
 # The tuned defaults of a learning T, one at a time.

@@ -73,12 +73,17 @@ class Table(NamedTuple):
     sets: Sequence[str]
     rows: Mapping[str, Experiment]
     rated: str | None = None
+    also_rated: Sequence[str] = ()  # included models that raters see beside the rows
     squared_tof: bool = False  # also measure it, for a comparison with the paper
 
     def only(self, labels: Sequence[str]) -> 'Table':
         """Return the table with some rows, and with those that they are compared with or computed from."""
         needed = {START, *labels, *(x for each in labels for x in (self.rows[each].blend, self.rows[each].psnr_of))}
         return self._replace(rows={label: row for label, row in self.rows.items() if label in needed})
+
+    def for_raters(self) -> 'Table':
+        """Return the table with a row for each model in ``also_rated``."""
+        return self._replace(rows={**self.rows, **{name: Experiment(model=name) for name in self.also_rated}})
 
     def search(self) -> 'Table':
         """Return shorter runs of each row with several weights, which are scored on the validation clips."""

@@ -44,7 +44,7 @@ def _name_of(label: str, seed: int) -> str:
 
 def select(args: argparse.Namespace) -> Table:
     """Return the rows that the command line names, or all rows of its table."""
-    table = read_table(args.table)
+    table = read_table(args.table).for_raters() if args.rate else read_table(args.table)
     if unknown := [each for each in args.rows if each not in table.rows]:
         raise InvalidValueError(f'{args.table} has no row {unknown[0]!r}. Use {", ".join(map(repr, table.rows))}.')
     table = table.only(args.rows) if args.rows else table

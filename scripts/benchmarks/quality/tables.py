@@ -27,7 +27,7 @@ COLUMNS = {  # the heading and the decimals
     'chroma_noise': ('Color noise', 2),
     'color_drift': ('Cast ↓', 2),
 }
-_LARGEST_PSNR_LOSS = 0.8  # in dB, for a weight that the search may choose
+LARGEST_PSNR_LOSS = 0.8  # in dB, for a weight that the search may choose
 
 
 def csv_bytes(rows: Sequence[Row]) -> bytes:
@@ -77,9 +77,12 @@ def change(key: str, before: float, after: float) -> float:
     return after - before if key == 'psnr' else 100 * (after / before - 1)
 
 
-def change_table(rows: Sequence[Row]) -> str:
-    """Format the scores of each set's starting model, and how each run changes them. Artifact scores are absolute."""
-    lines, keys, artifacts = [], ('lpips', 'dists', 'psnr', 'tof'), ('grid', 'mosaic')
+def change_table(rows: Sequence[Row], facts: Mapping[str, Mapping[str, str]] | None = None) -> str:
+    """Format the scores of each set's starting model, and how each run changes them. Artifact scores are absolute.
+
+    ``facts`` has further columns for the first set, by heading and run.
+    """
+    lines, keys, artifacts, facts = [], ('lpips', 'dists', 'psnr', 'tof'), ('grid', 'mosaic'), facts or {}
     for (name,), of_set in grouped(rows, 'set').items():
         start = grouped(of_set, 'method')[START,]
         for (method,), clips in grouped(of_set, 'method').items():
@@ -91,14 +94,16 @@ def change_table(rows: Sequence[Row]) -> str:
                 else:
                     changes = [change(key, mean_of(start, key), each) for each in means]
                     cells.append(format_mean(changes, 2, '+') if key == 'psnr' else f'{format_mean(changes, 0, "+")}%')
+            cells += [column.get(method, '') if name == rows[0]['set'] else '' for column in facts.values()]
             lines.append([name.partition('_')[0] if method == START else '', method, *cells])
-    return markdown(['Set', 'Run', *(COLUMNS[key][0] for key in (*keys, *artifacts))], lines).replace(' ± ', ' ±')
+    headings = ['Set', 'Run', *(COLUMNS[key][0] for key in (*keys, *artifacts)), *facts]
+    return markdown(headings, lines).replace(' ± ', ' ±')
 
 
 def chosen_weights(rows: Sequence[Row]) -> list[str]:
     """Return the run of a search with the best LPIPS per loss. A run that loses too much PSNR is ranked by that."""
     runs = {method: clips for (method,), clips in grouped(rows, 'method').items()}
-    lowest = mean_of(runs.pop(START), 'psnr') - _LARGEST_PSNR_LOSS
+    lowest = mean_of(runs.pop(START), 'psnr') - LARGEST_PSNR_LOSS
     best: dict[str, str] = {}
     for name in sorted(runs, key=lambda x: (max(lowest - mean_of(runs[x], 'psnr'), 0), mean_of(runs[x], 'lpips'))):
         best.setdefault(name.rpartition(' x ')[0], name)

@@ -21,7 +21,7 @@ from stock_step import hardware
 from torch import Tensor, nn
 from torch.utils._python_dispatch import TorchDispatchMode
 
-from dlvr_plugin.losses import DiscriminativeSpaceLoss, LearnedPerceptualLoss, LPIPSLoss
+from dlvr_plugin.losses import AntialiasingLoss, DiscriminativeSpaceLoss, LearnedPerceptualLoss, LPIPSLoss
 
 # isort: split
 from basicsr.archs import build_network
@@ -73,10 +73,10 @@ class Operators(TorchDispatchMode):
         return func(*args, **kwargs or {})
 
 
-def vgg19() -> nn.Module:
-    """Build BasicSR's VGG19 perceptual loss, with random weights and feature layers up to conv5_4."""
-    with random_vgg():
-        return build_loss(dict(PERCEPTUAL))
+def vgg_loss(name: str, last_layer: str) -> nn.Module:
+    """Build BasicSR's perceptual loss with random weights."""
+    with random_vgg(name):
+        return build_loss({**PERCEPTUAL, 'vgg_type': name, 'layer_weights': {last_layer: 1}})
 
 
 LOSSES: dict[str, Callable[[], nn.Module]] = {
@@ -89,7 +89,9 @@ LOSSES: dict[str, Callable[[], nn.Module]] = {
     'Its backbone recipe': lambda: LearnedPerceptualLoss(recipe='backbone'),
     'Its texture recipe': lambda: LearnedPerceptualLoss(recipe='texture'),
     'Its pointwise recipe': lambda: LearnedPerceptualLoss(recipe='pointwise'),
-    'VGG19': vgg19,
+    'AntialiasingLoss': AntialiasingLoss,
+    'VGG16': lambda: vgg_loss('vgg16', 'conv5_3'),
+    'VGG19': lambda: vgg_loss('vgg19', 'conv5_4'),
     'LPIPS, AlexNet': lambda: LPIPSLoss(net='alex', random_weights=True),
     'LPIPS, VGG16': lambda: LPIPSLoss(net='vgg', random_weights=True),
     'U-Net GAN': UNetGAN,

@@ -158,15 +158,16 @@ PERCEPTUAL = {'type': 'PerceptualLoss', 'layer_weights': {'conv5_4': 1}, 'vgg_ty
 
 
 @contextlib.contextmanager
-def random_vgg() -> Iterator[None]:
-    """Temporarily build VGG19 with random weights to avoid downloading the pretrained weights."""
-    original, patched = vgg_arch.vgg.vgg19, vgg_arch.VGGFeatureExtractor.__init__
-    vgg_arch.vgg.vgg19 = lambda pretrained: original(weights=None)
+def random_vgg(name: str = 'vgg19') -> Iterator[None]:
+    """Temporarily build a VGG network with random weights to avoid downloading the pretrained weights."""
+    original, patched = getattr(vgg_arch.vgg, name), vgg_arch.VGGFeatureExtractor.__init__
+    setattr(vgg_arch.vgg, name, lambda pretrained: original(weights=None))
     vgg_arch.VGGFeatureExtractor.__init__ = inspect.unwrap(patched)  # the patched version would load the weights
     try:
         yield
     finally:
-        vgg_arch.vgg.vgg19, vgg_arch.VGGFeatureExtractor.__init__ = original, patched
+        setattr(vgg_arch.vgg, name, original)
+        vgg_arch.VGGFeatureExtractor.__init__ = patched
 
 
 class PlainAdversarialModel(TwoStepModel):
