@@ -18,22 +18,23 @@ def split_by_set(args: argparse.Namespace) -> Iterator[tuple[str, argparse.Names
         InvalidValueError: If a set has no usable name, or another flag selects the ground truth.
         DataError: If a path of a set does not exist.
     """
+    from dlvr_plugin.tools.report.evaluation_tables import SUMMARY_FORMATS
     from dlvr_plugin.tools.scoring.evaluation_file import parse_results
 
     if args.gt or args.clips:
         raise InvalidValueError(f'--sets selects the ground truth, so remove {"--gt" if args.gt else "--clips"}.')
     if args.out and PLACEHOLDER in str(args.out):
         raise InvalidValueError(f'--out gets a subfolder per set, so remove {PLACEHOLDER} from {args.out}.')
-    results, seen = parse_results(args.results), set()
+    results, taken = parse_results(args.results), dict.fromkeys(SUMMARY_FORMATS, 'the table has that name')
     for item in args.sets:
         name, gt = split_named_path(item)
         if not gt:
             raise InvalidValueError(f'--sets: expected NAME=DIR, such as Vid4=datasets/Vid4/GT, got {item!r}.')
-        if reason := 'it is repeated' if name.lower() in seen else why_not_a_folder(name):
+        if reason := taken.get(name.lower()) or why_not_a_folder(name):
             raise InvalidValueError(f'--sets: {name!r} cannot name a subfolder, because {reason}. Rename the set.')
         if not Path(gt := gt.replace(PLACEHOLDER, name)).exists():
             raise DataError(f'--sets: {gt} does not exist. Correct the path of the set {name}.')
-        seen.add(name.lower())
+        taken[name.lower()] = 'it is repeated'
         changes = {
             'gt': Path(gt),
             'input': args.input and _path_for(name, args.input),

@@ -62,6 +62,7 @@ def test_placeholder_finds_the_inputs_of_the_bicubic_baseline():
         ([*SETS, 'C=data/A/GT'], str(Path('old/C'))),
         ([*SETS, 'C=nowhere'], 'nowhere'),
         ([*SETS, 'a=data/A/GT'], 'repeated'),
+        ([*SETS, 'sets.md=data/A/GT'], 'the table has that name'),
         ([*SETS, '../up=data/A/GT'], '../up'),
         ([*SETS, 'data/A/GT'], 'NAME=DIR'),
         ([*SETS, '--gt', 'data/A/GT'], '--gt'),

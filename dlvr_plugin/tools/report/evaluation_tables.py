@@ -156,7 +156,7 @@ def _format_summary_csv(sets: Mapping[str, Evaluation]) -> str:
     return format_csv_rows([['set', 'method', *metrics], *rows])
 
 
-_SUMMARY_FORMATS: dict[str, Callable[[Mapping[str, Evaluation]], str]] = {
+SUMMARY_FORMATS: dict[str, Callable[[Mapping[str, Evaluation]], str]] = {
     'sets.csv': _format_summary_csv,
     'sets.md': partial(format_summary, style='markdown'),
     'sets.tex': partial(format_summary, style='latex'),
@@ -167,13 +167,13 @@ def check_summary(folder: Path) -> None:
     """Raise FileExistsError if ``write_summary`` would overwrite a user's file or a modified output."""
     if (folder / FILE_NAME).exists():  # a report would show it in place of the new results
         raise FileExistsError(f'{folder} contains the evaluation of a single set. Choose another folder with --out.')
-    for name in _SUMMARY_FORMATS:
+    for name in SUMMARY_FORMATS:
         check_output(folder / name)
 
 
 def write_summary(folder: Path, sets: Mapping[str, Evaluation]) -> None:
     """Write the table over several sets to ``folder``. See ``write_evaluation`` for the exceptions."""
-    write_outputs({folder / name: form(sets).encode() for name, form in _SUMMARY_FORMATS.items()})
+    write_outputs({folder / name: form(sets).encode() for name, form in SUMMARY_FORMATS.items()})
 
 
 def _is_unlisted(folder: Path) -> bool:
