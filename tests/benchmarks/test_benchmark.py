@@ -67,7 +67,7 @@ def test_search_varies_all_weights_of_a_row_on_the_validation_clips(monkeypatch)
     table = plans.read_table('losses').only(['VGG16 and GAN'])
     search, full = table.search(), table.rows['VGG16 and GAN'].options_for(0)['train']
     train = search.rows['VGG16 and GAN x 3'].options_for(0)['train']
-    assert (search.sets, train['total_iter']) == (['DAVIS'], full['total_iter'] // 4)
+    assert (search.sets, train['total_iter']) == (['DAVIS'], full['total_iter'] // 5)
     assert (train['perceptual_opt']['perceptual_weight'], train['gan_opt']['loss_weight']) == pytest.approx((3, 0.3))
     assert train['ema_decay'] ** train['total_iter'] < 0.01
 

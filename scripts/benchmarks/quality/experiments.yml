@@ -1,7 +1,8 @@
 # The tables of run.py. plan.py describes the keys, and clip_sets.py the sets. A table's section shared applies
 # to all its rows.
 
-# Each loss gets the same data, layers and training time, so cheaper losses get more iterations.
+# Each loss gets the same data, layers and training time, so cheaper losses get more iterations. These numbers take
+# the same time on an AMD EPYC core.
 losses:
   start: basicvsr-reds
   sets: [Vid4, REDS]
@@ -16,9 +17,9 @@ losses:
       train.pixel_opt: {type: L1Loss}
     weighted: [train.perceptual_opt.loss_weight]
   rows:
-    Only L1: {iterations: 8300, options: {train.perceptual_opt: ~}, weighted: []}
+    Only L1: {iterations: 8200, options: {train.perceptual_opt: ~}, weighted: []}
     VGG16:  # the layers and weights of BasicSR's files for Real-ESRGAN
-      iterations: 930
+      iterations: 1490
       options:
         train.perceptual_opt: &vgg
           type: PerceptualLoss
@@ -27,7 +28,7 @@ losses:
           perceptual_weight: 1.0
       weighted: [train.perceptual_opt.perceptual_weight]
     VGG16 and GAN:
-      iterations: 256
+      iterations: 385
       options:
         model_type: SRGANModel
         network_d: {type: UNetDiscriminatorSN, num_in_ch: 3}
@@ -36,14 +37,14 @@ losses:
         train.gan_opt: {type: GANLoss, gan_type: vanilla, loss_weight: 0.1}
       weighted: [train.perceptual_opt.perceptual_weight, train.gan_opt.loss_weight]
     LPIPS:
-      iterations: 7200
+      iterations: 7400
       options:
         train.perceptual_opt: &lpips {type: LPIPSLoss, net: alex, loss_weight: 0.3, random_shift: 16}
     LPIPS and AntialiasingLoss:
-      iterations: 6200
+      iterations: 7000
       options: {train.pixel_opt: {type: AntialiasingLoss, l1_weight: 1.0}, train.perceptual_opt: *lpips}
     The paper's losses, frozen T:
-      iterations: 6100
+      iterations: 6250
       options:
         datasets.train.gt_frames: all
         train.pixel_opt: {type: HuberLoss}
@@ -55,7 +56,7 @@ losses:
         train.pixel_opt: {type: HuberLoss}
         train.perceptual_opt: {type: DiscriminativeSpaceLoss, loss_weight: 1.0, train_t: true}
     The learned loss:
-      iterations: 5350
+      iterations: 6400
       options: {train.perceptual_opt: {type: LearnedPerceptualLoss, loss_weight: 1.0}}
 
 # The tuned defaults of a learning T, one at a time.

@@ -11,7 +11,7 @@ from tables import START
 
 PLAN = yaml.safe_load(Path(__file__).with_name('experiments.yml').read_bytes())
 SEARCH_FACTORS = (1 / 3, 1, 3)
-SEARCH_SHARE = 4  # a run of the search has a quarter of the iterations
+SEARCH_SHARE = 5  # a run of the search has a fifth of the iterations
 _EMA_SPANS = 5  # a run lasts this many time constants of its EMA, so that 1% of the initial weights remain
 
 
