@@ -56,6 +56,14 @@ def test_change_table_compares_each_seed_with_the_starting_model():
     assert ours[2:5] == ['-30 ±25%', '+0 ±0%', '-0.50 ±0.00']  # of 20%, 30% and 40%: 4.303 * 10 / sqrt(3)
 
 
+def test_stored_runs_are_kept_unless_they_are_repeated(tmp_path):
+    file, labels = tmp_path / 'table.csv', ['A', 'B', 'C']
+    tables.store_scores(file, [row('A', clip='x'), row('C', clip='x'), row('C', 1, clip='x')], labels)
+    tables.store_scores(file, [row('B', clip='x', psnr=2), row('C', 1, clip='x', psnr=3)], labels)
+    found = [(each['method'], each['seed'], each['psnr']) for each in tables.read_csv(file)]
+    assert found == [('A', '0', '1'), ('B', '0', '2'), ('C', '0', '1'), ('C', '1', '3')]
+
+
 def test_search_chooses_the_best_lpips_within_the_psnr_limit():
     runs = {'A x 0.33': (0.3, 29.9), 'A x 1': (0.2, 29.3), 'A x 3': (0.1, 29.1), 'B x 1': (0.3, 29), 'B x 3': (0.2, 28)}
     rows = [row('Starting model', psnr=30), *(row(name, lpips=x, psnr=y) for name, (x, y) in runs.items())]

@@ -6,8 +6,7 @@ new answers of raters. Once the data is prepared, several commands with --train-
 
 A run is reused if its options are the same, so move its folder in experiments after you change the code or the data.
 
-Only a whole table writes TABLE.csv. To update the docs, copy that file to the folder results beside this script, and
-run scripts/generate_docs.py.
+To update the docs, pass --store, and then run scripts/generate_docs.py. A long table can be stored row by row.
 """
 
 import argparse
@@ -17,13 +16,14 @@ from pathlib import Path
 
 from blending import blend_like
 from clip_sets import SETS, prepare_truth, restore
+from doc_tables import RESULTS
 from flags import parse_flags
 from plan import PLAN, Table, read_table
 from ratings import write_ratings
 from safetensors.torch import save
 from scores import Folders, score
 from sheets import crops_of, sheet_files
-from tables import START, TRUTH, change_table, chosen_weights, csv_bytes
+from tables import START, TRUTH, change_table, chosen_weights, csv_bytes, store_scores
 from training import logged_losses, train
 
 from dlvr_plugin.basicsr_integration import apply_patches
@@ -113,6 +113,9 @@ def main(args: argparse.Namespace) -> None:
     ]
     files = sheet_files({**crops, TRUTH: crops_of(truth, {name: SETS[name].crops for name in truth})})
     files['selection.csv' if args.rows or args.seeds else f'{out.name}.csv'] = csv_bytes(rows)
+    if args.store:
+        whole = read_table(args.table)
+        store_scores(RESULTS / f'{out.name}.csv', rows, list((whole.search() if args.search else whole).rows))
     write_outputs({out / name: content for name, content in files.items()}, sync=False)
     print(f'\n{change_table(rows)}\nLook at the contact sheets in {out}.')
     if args.search:
@@ -129,6 +132,7 @@ def parse() -> argparse.Namespace:
     modes = parser.add_mutually_exclusive_group()
     modes.add_argument('--train-only', action='store_true', help='stop after training')
     modes.add_argument('--rate', action='store_true', help='write blind pairs instead of scores; see ratings.py')
+    modes.add_argument('--store', action='store_true', help="also replace these runs in the repository's CSV file")
     return parse_flags(parser)
 
 

@@ -12,6 +12,8 @@ from typing import Any
 import numpy as np
 from scipy import stats
 
+from dlvr_plugin.core.filesystem.files import write_atomic
+
 Row = Mapping[str, Any]
 # The question 'sharp' asks for overall quality. Stored ratings contain that key.
 QUESTIONS = {'sharp': ('preferred', 'rated worse'), 'natural': ('more natural', 'less natural')}
@@ -42,6 +44,14 @@ def csv_bytes(rows: Sequence[Row]) -> bytes:
 def read_csv(path: Path) -> list[Row]:
     """Return the rows of a CSV file."""
     return list(csv.DictReader(path.read_text(encoding='utf-8-sig').splitlines()))
+
+
+def store_scores(path: Path, rows: Sequence[Row], labels: Sequence[str]) -> None:
+    """Replace or add runs in a CSV file, whose methods get the order of ``labels``."""
+    stored = read_csv(path) if path.exists() else []
+    merged = {(row['set'], row['method'], int(row['seed']), row['clip']): row for row in (*stored, *rows)}
+    places = {label: place for place, label in enumerate(labels)}
+    write_atomic(path, csv_bytes(sorted(merged.values(), key=lambda row: places.get(row['method'], len(places)))))
 
 
 def grouped(rows: Iterable[Row], *keys: str) -> dict[tuple[Any, ...], list[Row]]:
