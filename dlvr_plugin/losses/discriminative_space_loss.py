@@ -43,6 +43,7 @@ from dlvr_plugin.method.trainer_support.scalar_loss import as_scalar_loss
 
 LEARNING_DEFAULTS = {'lr': PAPER_RATE, 'bn_statistics': 'joint', 'init_t_iters': 0, 'synchronize': True}
 """The arguments that require ``train_t``, with the values that a frozen T also accepts."""
+_UNTUNED = {'lr': PAPER_RATE, 'antialiasing_weight': 0.0, 'full_scale': False}
 
 
 class DiscriminativeSpaceLoss(MatchingLoss):
@@ -79,7 +80,7 @@ class DiscriminativeSpaceLoss(MatchingLoss):
         synchronize: If true, all processes of a distributed run train one T, and must make the same number of training
             calls. If false, each process trains its own T.
         antialiasing_weight: Weight of the terms of ``AntialiasingLoss``, which ``loss_weight`` multiplies. None uses
-            the tuned default, which is ``content_weight`` times ``delta``, or else 0.
+            the tuned default, which is ``content_weight`` times the smaller of ``delta`` and 0.03, or else 0.
         grid_period: The argument of that name of ``AntialiasingLoss``.
         full_scale: Whether to multiply the features of T's fourth layer by 8/3, which undoes the scaling of the
             bundled T. None does so only as a tuned default. T's weights keep their scale, so T can be frozen later.
@@ -141,13 +142,15 @@ class DiscriminativeSpaceLoss(MatchingLoss):
             self._freeze(path, param_key, network_t)
         self._set_matching(matching)
         if train_t and start and is_bundled(start) and random_shift != 0:
-            self._set_defaults(
-                lr=TUNED_RATE, antialiasing_weight=tuned_antialiasing_weight(self.matching), full_scale=True
-            )
+            self._switch_defaults(_UNTUNED, self._tuned())
 
-    def _set_defaults(self, **settings: Any) -> None:
-        for name in settings.keys() & self.defaulted:
-            setattr(self, name, settings[name])
+    def _tuned(self) -> dict[str, Any]:
+        return {'lr': TUNED_RATE, 'antialiasing_weight': tuned_antialiasing_weight(self.matching), 'full_scale': True}
+
+    def _switch_defaults(self, old: Mapping[str, Any], new: Mapping[str, Any]) -> None:
+        for name in new.keys() & self.defaulted:
+            if getattr(self, name) == old[name]:  # otherwise, the caller has assigned it
+                setattr(self, name, new[name])
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self.learning, name) if self._is_of_learning(name) else super().__getattr__(name)
@@ -156,8 +159,8 @@ class DiscriminativeSpaceLoss(MatchingLoss):
         if not self._is_of_learning(name):
             super().__setattr__(name, value)
         elif name == 'net_t':
-            if checked_network(value) is not self.net_t and self.full_scale:  # the tuned defaults are for the bundled T
-                self._set_defaults(lr=PAPER_RATE, antialiasing_weight=0.0, full_scale=False)
+            if checked_network(value) is not self.net_t:  # the tuned defaults are for the bundled T
+                self._switch_defaults(self._tuned(), _UNTUNED)
             self.learning.replace_network(value)
         else:
             check_value(name, value, Weight)

@@ -14,7 +14,13 @@ from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.core.versions import is_compiling
 from dlvr_plugin.losses.frozen_t import FrozenTHolder
 from dlvr_plugin.losses.loss_network_file import build_loss_network
-from dlvr_plugin.losses.targets import around_center, check_floating, is_window_of, report_narrow_output
+from dlvr_plugin.losses.targets import (
+    around_center,
+    check_floating,
+    describe_wrong_range,
+    is_window_of,
+    report_narrow_output,
+)
 from dlvr_plugin.method.frames.inputs import check_order
 from dlvr_plugin.method.frames.random_shift import check_shift, fitting_shift, shift_at_random
 from dlvr_plugin.method.paper.bundled_t import BUNDLED_T, is_bundled
@@ -142,14 +148,10 @@ class MatchingLoss(FrozenTHolder):
         if is_compiling() or self.has_checked_range or torch.jit.is_tracing() or gt.is_meta or not gt.numel():
             return
         try:
-            lowest, highest = torch.stack(gt.detach().aminmax()).tolist()
+            message = describe_wrong_range(type(self).__name__, gt)
         except RuntimeError:  # torch.func.vmap hides the values
             return
-        if lowest < -0.25 or highest > 2:
-            message = (
-                f'{type(self).__name__} requires frames in [0, 1], but the ground truth ranges from {lowest:.3g} to '
-                f"{highest:.3g}. Rescale both arguments for this loss, or remove the dataset's mean and std."
-            )
+        if message:
             is_for_rgb = type(self.net_t) is LossNetT and self.net_t.num_in_ch == 3
             if is_for_rgb and type(self).__module__.startswith('dlvr_plugin.'):  # a subclass may rescale the frames
                 raise InvalidValueError(message)

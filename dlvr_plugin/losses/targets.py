@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any, TypeGuard
 
+import torch
 from torch import Tensor, nn
 
 from dlvr_plugin.core.basicsr_api import get_logger
@@ -98,6 +99,17 @@ def is_window_of(output: Tensor, gt: Tensor) -> bool:
     """Return True if ``gt`` has a window for each frame in ``output``, which is (B, C, H, W) or (B, 1, C, H, W)."""
     is_one_frame = output.dim() == 4 or (output.dim() == 5 and output.shape[1] == 1)
     return is_one_frame and gt.dim() == 5 and len(output) == len(gt)
+
+
+def describe_wrong_range(name: str, gt: Tensor) -> str | None:
+    """Return a message if the ground truth is far outside [0, 1]. This waits for the GPU."""
+    lowest, highest = torch.stack(gt.detach().aminmax()).tolist()
+    if lowest < -0.25 or highest > 2:
+        return (
+            f'{name} requires frames in [0, 1], but the ground truth ranges from {lowest:.3g} to {highest:.3g}. '
+            "Rescale the output and the ground truth, or remove the dataset's mean and std."
+        )
+    return None
 
 
 def target_of(name: str, output: Tensor, gt: Tensor) -> Tensor:

@@ -9,12 +9,13 @@ from typing import Annotated, Any, ClassVar
 
 from torch import Tensor
 
-from dlvr_plugin.archs import JointPass
+from dlvr_plugin.archs import JointPass, LossNetT
 from dlvr_plugin.core.declarations import FieldsOf, NoOption
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.core.registries import MODEL_REGISTRY, register_in
 from dlvr_plugin.losses import FeatureMatching, SequenceLoss, sequence_loss
-from dlvr_plugin.method.paper.bundled_t import at_full_scale
+from dlvr_plugin.losses.targets import describe_wrong_range
+from dlvr_plugin.method.paper.bundled_t import at_full_scale, is_bundled
 from dlvr_plugin.models.host_contract import GeneratorType
 from dlvr_plugin.models.loss_network_model import LossNetworkModel
 from dlvr_plugin.models.loss_network_options import LossNetworkOptions
@@ -131,6 +132,16 @@ class DiscriminativeSpaceModel(LossNetworkModel):
         """Replace one of ``default_settings`` with the value that a resumed run has started with, and return True."""
         self.options = replace(self.options, matching=replace(self.options.matching, **{name: value}))
         return True
+
+    def _prepare_first_pass(self) -> None:
+        """The bundled T has learned from frames in [0, 1] with their neighbors. Without them, it starts at chance."""
+        file, net_t = self.opt['path'].get('pretrain_network_t'), self.get_bare_model(self.net_t)
+        if not (file and is_bundled(file) and type(net_t) is LossNetT) or self.window.gt_window.is_meta:
+            return
+        if message := describe_wrong_range('The bundled T', self.window.gt_window):
+            raise InvalidValueError(message)
+        for parameter in () if self.radius else net_t.classifier[-1].parameters():
+            parameter.detach().zero_()
 
     def losses_of_g(self, joint: JointPass) -> dict[str, Tensor]:
         """Return the generator's weighted losses by their names in the log. Override it for another feature loss.

@@ -115,6 +115,8 @@ class LossNetworkModel(HostWithLossNetwork):
             restored: The generated frames that receive gradients.
             frames: All frames in the generator's output.
         """
+        if self.generator_iter + self.options.init_t_iters == 1:
+            self._prepare_first_pass()
         radius, generated = self.radius, [restored]
         if self.options.fake == 'generated' and self.generator_type == 'recurrent':
             clip, num_left = frames.detach(), (frames.shape[1] - restored.shape[1]) // 2
@@ -131,6 +133,9 @@ class LossNetworkModel(HostWithLossNetwork):
             fake=self.options.fake,
         )
         return joint
+
+    def _prepare_first_pass(self) -> None:
+        """Adapt T to the data in the first iteration of a run."""
 
     def losses_of_g(self, joint: JointPass) -> dict[str, Tensor]:
         """Compute the generator's weighted losses from the loss network's outputs, and return them keyed by name."""

@@ -1,10 +1,14 @@
 """The tuned defaults of the bundled T in option files, for the loss and for ``DiscriminativeSpaceModel``."""
 
+import math
+
 import pytest
 import torch
 from basicsr.models import build_model
 
 from dlvr_plugin.losses import AntialiasingLoss
+from dlvr_plugin.runs.checks.conflicts.setup import Setup
+from dlvr_plugin.runs.checks.conflicts.weights import find_wrong_balance
 from tests.basicsr_integration.stock_runs import image_options, weights_in
 from tests.models.conftest import model_options
 from tests.runs.training.runs import assert_equal, go_back_to
@@ -71,6 +75,38 @@ def test_model_gets_the_tuned_defaults_unless_it_has_no_shift(opt):
     model = built(opt)
     assert (model.options.flips, model.options.full_scale, model.perceptual_loss) == (False, False, None)
     assert model.optimizer_t.defaults['lr'] == 1e-5
+
+
+def first_step(opt, lowest=0):
+    model, gt = built(as_model(opt)), torch.rand(2, 3, 64, 64) * (1 - lowest) + lowest
+    model.feed_data({'lq': gt[..., :: opt['scale'], :: opt['scale']], 'gt': gt})
+    model.optimize_parameters(1)
+    return model
+
+
+def test_model_starts_the_bundled_t_at_chance_on_single_frames(opt):
+    model = first_step(opt)
+    assert [float(model.log_dict[name]) for name in ('l_t_real', 'l_t_fake')] == pytest.approx([math.log(2)] * 2)
+    assert model.net_t.classifier[-1].weight.any()
+
+
+def test_model_rejects_a_range_that_the_bundled_t_has_not_learned(opt):
+    with pytest.raises(ValueError, match=r'bundled T requires frames in \[0, 1\].*from -1 to 1'):
+        first_step(opt, lowest=-1)
+
+
+@pytest.mark.parametrize(
+    ('given', 'is_used'),
+    [
+        ({'train_t': True}, True),
+        ({'train_t': True, 'random_shift': 0}, False),
+        ({'train_t': True, 'antialiasing_weight': 0}, False),
+        ({'train_t': False, 'antialiasing_weight': 0.01}, True),
+    ],
+)
+def test_wrong_grid_period_is_reported_only_if_it_is_used(opt, given, is_used):
+    opt['train']['perceptual_opt'] |= {'grid_period': 3, **given}
+    assert any(each.key[-1] == 'grid_period' for each in find_wrong_balance(Setup(opt))) == is_used
 
 
 def test_given_options_of_the_model_replace_the_tuned_defaults(opt):

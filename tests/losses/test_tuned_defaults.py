@@ -96,6 +96,14 @@ def test_assigned_t_gets_the_plain_settings():
     assert settings_of(criterion) == PLAIN
 
 
+def test_assigned_t_replaces_each_tuned_default_but_no_assigned_value():
+    gentle, changed = DiscriminativeSpaceLoss(train_t=True, full_scale=False), DiscriminativeSpaceLoss(train_t=True)
+    changed.lr, changed.antialiasing_weight = 1e-3, 0.5
+    for criterion in (gentle, changed):
+        criterion.net_t = LossNetT(num_feat=(4, 4, 4, 4), num_feat_classifier=4)
+    assert (settings_of(gentle), settings_of(changed)) == (PLAIN, (1e-3, 0.5, False))
+
+
 def test_t_that_the_caller_freezes_has_the_scale_of_a_frozen_loss():
     halted, frozen = DiscriminativeSpaceLoss(train_t=True), DiscriminativeSpaceLoss(antialiasing_weight=0.01)
     halted.net_t.requires_grad_(False)

@@ -111,7 +111,7 @@ def _tune_bundled_t(model: Any, setup: Setup) -> bool:
 def _avoid_second_antialiasing(setup: Setup, features: list[Loss]) -> None:
     for loss in features if _has_antialiasing(setup) else ():
         if loss.arguments.get('train_t') and loss.arguments.get('antialiasing_weight', 0) is None:
-            _set_default(loss, 'antialiasing_weight', 0.0, 'because another loss contains these terms')
+            _set_default(loss, 'antialiasing_weight', 0.0, 'because another loss sets the weights of these terms')
 
 
 def _fit_grid_period(model: Any, setup: Setup) -> None:

@@ -195,7 +195,10 @@ def _values_per_batch(setup: Setup, unknown_crop: int = _UNKNOWN_CROP) -> int:
 def _find_wrong_period(setup: Setup, loss: Loss) -> Iterator[Problem]:
     scale = max(number(setup.opt.get('scale')), 1)
     period = number(loss.arguments.get('grid_period'), scale)
-    is_used = any(number(loss.arguments.get(name), 0) for name in ('grid_weight', 'alias_weight', 'train_t'))
+    get = loss.arguments.get
+    is_tuned = get('train_t') and get('random_shift') != 0 and not (get('path') or get('network_t'))
+    terms = number(get('antialiasing_weight'), bool(is_tuned))
+    is_used = terms or any(number(get(name), 0) for name in ('grid_weight', 'alias_weight'))
     if loss.kind and is_used and period % scale and not loss.leaves_default('grid_period'):
         message = (
             f'is {period:g}, which is not a multiple of the scale. To penalize the patterns that upsampling causes, '
