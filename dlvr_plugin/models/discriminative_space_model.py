@@ -136,9 +136,9 @@ class DiscriminativeSpaceModel(LossNetworkModel):
     def _prepare_first_pass(self) -> None:
         """The bundled T has learned from frames in [0, 1] with their neighbors. Without them, it starts at chance."""
         file, net_t = self.opt['path'].get('pretrain_network_t'), self.get_bare_model(self.net_t)
-        if not (file and is_bundled(file) and type(net_t) is LossNetT) or self.window.gt_window.is_meta:
+        if not (file and is_bundled(file) and type(net_t) is LossNetT) or (gt := self.sample_window.gt_window).is_meta:
             return
-        if message := describe_wrong_range('The bundled T', self.window.gt_window):
+        if message := describe_wrong_range('The bundled T', gt):
             raise InvalidValueError(message)
         for parameter in () if self.radius else net_t.classifier[-1].parameters():
             parameter.detach().zero_()

@@ -58,6 +58,8 @@ class LossNetworkModel(HostWithLossNetwork):
         self.generator_iter = current_iter - self.options.init_t_iters
         self.generator_losses, self.sequence_losses, self.log_dict, self.t_is_due = {}, [], {}, False
 
+        if current_iter == 1:
+            self._prepare_first_pass()
         self.optimizer_t.zero_grad()
         if self.generator_iter < 1:
             self._train_only_t()
@@ -115,8 +117,6 @@ class LossNetworkModel(HostWithLossNetwork):
             restored: The generated frames that receive gradients.
             frames: All frames in the generator's output.
         """
-        if self.generator_iter + self.options.init_t_iters == 1:
-            self._prepare_first_pass()
         radius, generated = self.radius, [restored]
         if self.options.fake == 'generated' and self.generator_type == 'recurrent':
             clip, num_left = frames.detach(), (frames.shape[1] - restored.shape[1]) // 2
