@@ -134,7 +134,11 @@ class DiscriminativeSpaceModel(LossNetworkModel):
         return True
 
     def _prepare_first_pass(self) -> None:
-        """The bundled T has learned from frames in [0, 1] with their neighbors. Without them, it starts at chance."""
+        """Reset the bundled T's classifier for single frames, on which it is worse than chance.
+
+        Raises:
+            InvalidValueError: If the bundled T gets a ground truth that is far outside [0, 1].
+        """
         file, net_t = self.opt['path'].get('pretrain_network_t'), self.get_bare_model(self.net_t)
         if not (file and is_bundled(file) and type(net_t) is LossNetT) or (gt := self.sample_window.gt_window).is_meta:
             return
