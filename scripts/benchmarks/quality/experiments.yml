@@ -2,7 +2,7 @@
 # to all its rows.
 
 # Each loss gets the same data, layers and training time, so cheaper losses get more iterations. These numbers take
-# the same time on an AMD EPYC core.
+# 14 minutes each on an AMD EPYC core (Zen 3).
 losses:
   start: basicvsr-reds
   sets: [Vid4, REDS]
@@ -11,15 +11,13 @@ losses:
   shared:
     file: &basicvsr train_BasicVSR_mixed_losses.yml
     options:
-      datasets.train.batch_size_per_gpu: 4
       datasets.train.gt_frames: middle
-      train.amp: bf16  # on a CPU without bfloat16 instructions, remove this line
       train.pixel_opt: {type: L1Loss}
     weighted: [train.perceptual_opt.loss_weight]
   rows:
-    Only L1: {iterations: 8200, options: {train.perceptual_opt: ~}, weighted: []}
+    Only L1: {iterations: 4950, options: {train.perceptual_opt: ~}, weighted: []}
     VGG16:  # the layers and weights of BasicSR's files for Real-ESRGAN
-      iterations: 1490
+      iterations: 1340
       options:
         train.perceptual_opt: &vgg
           type: PerceptualLoss
@@ -28,7 +26,7 @@ losses:
           perceptual_weight: 1.0
       weighted: [train.perceptual_opt.perceptual_weight]
     VGG16 and GAN:
-      iterations: 385
+      iterations: 365
       options:
         model_type: SRGANModel
         network_d: {type: UNetDiscriminatorSN, num_in_ch: 3}
@@ -37,14 +35,14 @@ losses:
         train.gan_opt: {type: GANLoss, gan_type: vanilla, loss_weight: 0.1}
       weighted: [train.perceptual_opt.perceptual_weight, train.gan_opt.loss_weight]
     LPIPS:
-      iterations: 7400
+      iterations: 4400
       options:
         train.perceptual_opt: &lpips {type: LPIPSLoss, net: alex, loss_weight: 0.3, random_shift: 16}
     LPIPS and AntialiasingLoss:
-      iterations: 7000
+      iterations: 4250
       options: {train.pixel_opt: {type: AntialiasingLoss, l1_weight: 1.0}, train.perceptual_opt: *lpips}
     The paper's losses, frozen T:
-      iterations: 6250
+      iterations: 4050
       options:
         datasets.train.gt_frames: all
         train.pixel_opt: {type: HuberLoss}
@@ -56,7 +54,7 @@ losses:
         train.pixel_opt: {type: HuberLoss}
         train.perceptual_opt: {type: DiscriminativeSpaceLoss, loss_weight: 1.0, train_t: true}
     The learned loss:
-      iterations: 6400
+      iterations: 3850
       options: {train.perceptual_opt: {type: LearnedPerceptualLoss, loss_weight: 1.0}}
 
 # The tuned defaults of a learning T, one at a time.
