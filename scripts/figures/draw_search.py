@@ -1,4 +1,4 @@
-"""Generate search.png, a plot of LPIPS against PSNR for three weights of each loss, from the stored results.
+"""Generate search.png, a plot of LPIPS against PSNR for four weights of each loss, from the stored results.
 
 scripts/benchmarks/quality/run.py losses --search writes the CSV file.
 """

@@ -70,6 +70,11 @@ def test_search_chooses_the_best_lpips_within_the_psnr_limit():
     assert tables.chosen_weights(rows) == ['A x 1', 'B x 1']
 
 
+def test_search_keeps_the_usual_weight_unless_another_is_clearly_better():
+    runs = {'Starting model': 0.5, 'A x 1': 0.3, 'A x 3': 0.291, 'B x 1': 0.3, 'B x 3': 0.289}
+    assert tables.chosen_weights([row(name, lpips=x) for name, x in runs.items()]) == ['A x 1', 'B x 3']
+
+
 def test_search_varies_all_weights_of_a_row_on_the_validation_clips(monkeypatch):
     monkeypatch.chdir(REPOSITORY)
     table = plans.read_table('losses').only(['VGG16 and GAN'])

@@ -10,7 +10,8 @@ import yaml
 from tables import START
 
 PLAN = yaml.safe_load(Path(__file__).with_name('experiments.yml').read_bytes())
-SEARCH_FACTORS = (1 / 3, 1, 3)
+# Adam ignores the scale of a loss that outweighs the pixel loss, so only a much lower weight makes such a loss weaker.
+SEARCH_FACTORS = (1 / 30, 1 / 3, 1, 3)
 SEARCH_SHARE = 5  # a run of the search has a fifth of the iterations
 _EMA_SPANS = 5  # a run lasts this many time constants of its EMA, so that 1% of the initial weights remain
 

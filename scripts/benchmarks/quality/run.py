@@ -128,7 +128,7 @@ def parse() -> argparse.Namespace:
     parser.add_argument('table', choices=PLAN)
     parser.add_argument('rows', nargs='*', metavar='ROW', help='labels of rows (default: all)')
     parser.add_argument('--seeds', nargs='+', type=int, metavar='SEED', help="only these of the rows' seeds")
-    parser.add_argument('--search', action='store_true', help='compare three weights per row on the validation clips')
+    parser.add_argument('--search', action='store_true', help='compare four weights per row on the validation clips')
     modes = parser.add_mutually_exclusive_group()
     modes.add_argument('--train-only', action='store_true', help='stop after training')
     modes.add_argument('--rate', action='store_true', help='write blind pairs instead of scores; see ratings.py')

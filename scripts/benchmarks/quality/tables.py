@@ -30,6 +30,7 @@ COLUMNS = {  # the heading and the decimals
     'color_drift': ('Cast ↓', 2),
 }
 LARGEST_PSNR_LOSS = 0.8  # in dB, for a weight that the search may choose
+SMALLEST_GAIN = 0.02  # of the starting model's LPIPS, which is about the spread between seeds
 
 
 def csv_bytes(rows: Sequence[Row]) -> bytes:
@@ -111,11 +112,20 @@ def change_table(rows: Sequence[Row], facts: Mapping[str, Mapping[str, str]] | N
 
 
 def chosen_weights(rows: Sequence[Row]) -> list[str]:
-    """Return the run of a search with the best LPIPS per loss. A run that loses too much PSNR is ranked by that."""
+    """Return the run of a search with the best LPIPS per loss. A run that loses too much PSNR is ranked by that.
+
+    A loss keeps its usual weight, unless another one is better by more than ``SMALLEST_GAIN``.
+    """
     runs = {method: clips for (method,), clips in grouped(rows, 'method').items()}
-    lowest = mean_of(runs.pop(START), 'psnr') - LARGEST_PSNR_LOSS
+    start = runs.pop(START)
+
+    def rank(name: str) -> tuple[float, float]:
+        excess = mean_of(start, 'psnr') - mean_of(runs[name], 'psnr') - LARGEST_PSNR_LOSS
+        lpips = mean_of(runs[name], 'lpips') / mean_of(start, 'lpips')
+        return max(excess, 0), lpips - SMALLEST_GAIN * name.endswith(' x 1')
+
     best: dict[str, str] = {}
-    for name in sorted(runs, key=lambda x: (max(lowest - mean_of(runs[x], 'psnr'), 0), mean_of(runs[x], 'lpips'))):
+    for name in sorted(runs, key=rank):
         best.setdefault(name.rpartition(' x ')[0], name)
     return [name for name in runs if name in best.values()]
 
