@@ -36,10 +36,12 @@ losses:
       weighted: [train.perceptual_opt.perceptual_weight, train.gan_opt.loss_weight]
     LPIPS:
       iterations: 4400
+      factor: 0.3333
       options:
         train.perceptual_opt: &lpips {type: LPIPSLoss, net: alex, loss_weight: 0.3, random_shift: 16}
     LPIPS and AntialiasingLoss:
       iterations: 4250
+      factor: 3
       options: {train.pixel_opt: {type: AntialiasingLoss, l1_weight: 1.0}, train.perceptual_opt: *lpips}
     The paper's losses, frozen T:
       iterations: 4050
