@@ -132,7 +132,7 @@ def _use_large_frames(opt: dict[str, Any]) -> None:
             if opt['network_g']['type'] == 'BasicVSRPlusPlus':
                 opt['datasets'][phase] = {**_LARGE_CROPS, 'num_worker_per_gpu': 0, 'batch_size_per_gpu': 1}
         elif 'cache' in data:
-            data.update(dataroot_gt='datasets/cached', cache='datasets/Vid4_cache')
+            data.update(dataroot_gt='datasets/cached', cache='datasets/clean_clips_cache')
         elif 'Cache' not in data['type'] and 'dataroot_gt' in data:
             data['dataroot_gt'] = 'datasets/REDS4/GT'
             if 'dataroot_lq' in data:
