@@ -75,6 +75,12 @@ def test_search_keeps_the_usual_weight_unless_another_is_clearly_better():
     assert tables.chosen_weights([row(name, lpips=x) for name, x in runs.items()]) == ['A x 1', 'B x 3']
 
 
+@pytest.mark.parametrize('key', ['lpips', 'psnr'])
+def test_search_ranks_a_run_without_a_score_last(key):
+    rows = [row('Starting model'), row('A x 3', **{'lpips': 0.01, key: float('nan')}), row('A x 1')]
+    assert tables.chosen_weights(rows) == ['A x 1']
+
+
 def test_search_varies_all_weights_of_a_row_on_the_validation_clips(monkeypatch):
     monkeypatch.chdir(REPOSITORY)
     table = plans.read_table('losses').only(['VGG16 and GAN'])

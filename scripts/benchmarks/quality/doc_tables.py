@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from replication_tables import PAPER, absolute_table, full_run_table, study_table
-from tables import START, Row, change, change_table, grouped, markdown, mean_of, rating_table, read_csv
+from tables import START, Row, change, change_table, chosen_weights, grouped, markdown, mean_of, rating_table, read_csv
 
 RESULTS = Path(__file__).with_name('results')
 _HEADLINE = {  # the label and the training time of each run
@@ -33,6 +33,7 @@ def doc_table(files: str, view: str | None) -> str:
         'study': lambda: study_table(Path(files).stem, rows),
         'absolute': lambda: absolute_table(rows),
         'costs': lambda: change_table(rows, _costs()),
+        'search': lambda: change_table(_usual_and_chosen(rows)),
         'headline': lambda: headline_table(rows),
         'full_runs': lambda: full_run_table(list(tables.values())),
     }
@@ -41,6 +42,11 @@ def doc_table(files: str, view: str | None) -> str:
     if files.endswith('ratings.csv'):
         return rating_table([_named(row, file) for file, each in tables.items() for row in each])
     return change_table([_named(row, file) for file, each in tables.items() for row in each] if ',' in files else rows)
+
+
+def _usual_and_chosen(rows: Sequence[Row]) -> list[Row]:
+    shown = {START, *chosen_weights(rows)}
+    return [row for row in rows if row['method'] in shown or row['method'].endswith(' x 1')]
 
 
 def _costs() -> dict[str, dict[str, str]]:

@@ -122,6 +122,8 @@ def chosen_weights(rows: Sequence[Row]) -> list[str]:
     def rank(name: str) -> tuple[float, float]:
         excess = mean_of(start, 'psnr') - mean_of(runs[name], 'psnr') - LARGEST_PSNR_LOSS
         lpips = mean_of(runs[name], 'lpips') / mean_of(start, 'lpips')
+        if np.isnan(excess + lpips):  # NaN would make the order arbitrary
+            return np.inf, np.inf
         return max(excess, 0), lpips - SMALLEST_GAIN * name.endswith(' x 1')
 
     best: dict[str, str] = {}
