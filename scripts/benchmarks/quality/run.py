@@ -49,7 +49,7 @@ def select(args: argparse.Namespace) -> Table:
         raise InvalidValueError(f'{args.table} has no row {unknown[0]!r}. Use {", ".join(map(repr, table.rows))}.')
     table = table.only(args.rows) if args.rows else table
     if args.search and not any(row.weighted for row in table.rows.values()):
-        raise InvalidValueError(f'--search: no selected row of {args.table} has a weight. Use the table losses.')
+        raise InvalidValueError(f'--search: no selected row of {args.table} has a weight. Try: losses LPIPS --search')
     if args.rate and args.search:
         raise InvalidValueError('--rate does not apply to the runs of --search. Remove one of these flags.')
     if args.rate and table.rated not in table.rows:
