@@ -88,6 +88,11 @@ _BUNDLED_MODELS = {
         folder=FINETUNED_FOLDER,
         base=BASICVSR,
     ),
+    'basicvsr-tuned': BundledModel(
+        "Clean video. BasicVSR with the paper's losses and our best settings.",
+        folder=FINETUNED_FOLDER,
+        base=BASICVSR,
+    ),
     'basicvsr-paper': BundledModel(
         "For comparisons. BasicVSR with a shortened variant of the paper's method.",
         folder=FINETUNED_FOLDER,

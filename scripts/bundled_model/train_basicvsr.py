@@ -8,7 +8,6 @@ The result contains the trained layers in float16, with their EMA weights if the
 
 import argparse
 import json
-import subprocess
 import sys
 from pathlib import Path
 
@@ -17,12 +16,18 @@ from safetensors.torch import save
 
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.filesystem.outputs import write_outputs
+from dlvr_plugin.core.system import has_usable_gpu
 from dlvr_plugin.weights.checkpoint import DESCRIPTION, describe_network, read_weights
 from dlvr_plugin.weights.model_zoo import BASE, BASICVSR, FINETUNED_MODELS, fetch_model
 
 sys.path.append(str(Path(__file__).parents[1] / 'benchmarks' / 'quality'))
 from clean_photos import HOST
 from flags import enter_checkout
+from plan import read_table
+from training import run_module, train
+
+CHECKPOINT = 'models/net_g_latest.pth'
+ROWS = {'basicvsr-tuned': "The paper's losses, learning T"}  # the models that are rows of the benchmark's table losses
 
 
 def pack(checkpoint: Path, official: Path, name: str) -> bytes:
@@ -35,19 +40,25 @@ def pack(checkpoint: Path, official: Path, name: str) -> bytes:
     return save(layers, {BASE: BASICVSR, DESCRIPTION: json.dumps(description)})
 
 
-def rebuild(name: str, host: str) -> int:
-    """Run all steps that are not finished, and return the exit code."""
-    official, run = fetch_model(BASICVSR), f'train_BasicVSR_zoo_{name.removeprefix("basicvsr-")}'
-    prepare_training(host)
-    checkpoint, target = Path(f'experiments/{run}/models/net_g_latest.pth'), Path(f'experiments/{name}.safetensors')
-    command = [sys.executable, '-m', 'basicsr.train', '-opt', f'options/published/{run}.yml', '--auto_resume']
-    if checkpoint.exists():
+def trained(name: str, host: str) -> Path:
+    """Finish a model's training, unless that is done, and return its checkpoint."""
+    if name in ROWS:
+        args = argparse.Namespace(mirror=host, device='cuda' if has_usable_gpu() else 'cpu')
+        return train(read_table('losses').rows[ROWS[name]], 0, args) / CHECKPOINT
+    run = f'train_BasicVSR_zoo_{name.removeprefix("basicvsr-")}'
+    if (checkpoint := Path('experiments', run, CHECKPOINT)).exists():
         print(f'{checkpoint} exists, so training is skipped. To train again, move that experiment.')
-    elif code := subprocess.call(command):
-        return code
-    write_outputs({target: pack(checkpoint, official, name)})
+    else:
+        prepare_training(host)
+        run_module('basicsr.train', '-opt', f'options/published/{run}.yml', '--auto_resume')
+    return checkpoint
+
+
+def rebuild(name: str, host: str) -> None:
+    """Run all steps that are not finished."""
+    target = Path(f'experiments/{name}.safetensors')
+    write_outputs({target: pack(trained(name, host), fetch_model(BASICVSR), name)})
     print(f'Wrote {target}.')
-    return 0
 
 
 if __name__ == '__main__':

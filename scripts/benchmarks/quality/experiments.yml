@@ -110,11 +110,6 @@ short_basicvsr:
     Untrained T: &untrained  # with a rate of 0, T stays untrained, and uses batch statistics
       options:
         train.perceptual_opt: {type: DiscriminativeSpaceLoss, train_t: true, lr: 0.0, network_t: {type: LossNetT}}
-    L1 and LPIPS:  # 890 iterations take the same time
-      options: &short_lpips
-        train.total_iter: 890
-        train.pixel_opt: {type: L1Loss}
-        train.perceptual_opt: *lpips
 short_edvr:
   start: edvr-s-pixel
   sets: [Vid4, REDS]
@@ -123,7 +118,8 @@ short_edvr:
   rows:
     *frozen : {seeds: [0, 1, 2]}
     Untrained T: *untrained
-    L1 and LPIPS: {options: {<<: *short_lpips, train.total_iter: 840}}
+    L1 and LPIPS:  # 840 iterations take the same time
+      options: {train.total_iter: 840, train.pixel_opt: {type: L1Loss}, train.perceptual_opt: *lpips}
 frozen_t:
   start: basicvsr-reds
   sets: [DAVIS]
@@ -133,6 +129,9 @@ frozen_t:
     L1 instead of HuberLoss: {options: {train.pixel_opt: {type: L1Loss}}}
     Three times the iterations: {options: {train.total_iter: 2400}}
     Full scale: {options: {train.perceptual_opt.full_scale: true}}
+    Learning T: {options: {train.perceptual_opt.train_t: true}}
+    Learning T, L1 and single frames:
+      options: {train.perceptual_opt.train_t: true, train.pixel_opt: {type: L1Loss}, datasets.train.gt_frames: middle}
 
 deblurring:
   start: ovd-s-pixel
