@@ -1,6 +1,6 @@
-"""Generate clip.webp, an animation of the official BasicVSR before and after the README's two fine-tuning runs.
+"""Generate clip.webp, an animation of the official BasicVSR before and after fine-tuning with two losses.
 
-The clip is 020 of REDS4 (Nah et al., CC BY 4.0). First run the table short_basicvsr of the benchmark.
+The clip is 020 of REDS4 (Nah et al., CC BY 4.0). First run the table losses of the benchmark.
 """
 
 import argparse
@@ -21,8 +21,8 @@ from flags import parse_flags
 ROOT = Path(__file__).resolve().parents[2]
 MODELS = {
     'BasicVSR before fine-tuning': 'basicvsr-reds',
-    'After the full run': 'basicvsr-replication',
-    'After the short run': 'results/benchmark/short_basicvsr/Frozen T.safetensors',
+    "With the paper's losses": 'basicvsr-tuned',
+    'With the learned loss': 'results/benchmark/losses/The learned loss.safetensors',
 }
 FRAMES, REGION = (88, 95), np.s_[64:194, 866:1078]
 

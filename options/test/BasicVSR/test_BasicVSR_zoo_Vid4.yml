@@ -26,7 +26,7 @@ network_g:
   spynet_path: ~  # the pretrained weights contain the flow network
 
 path:
-  pretrain_network_g: basicvsr-learned  # or basicvsr-replication, basicvsr-paper, or basicvsr-reds for the official weights
+  pretrain_network_g: basicvsr-learned  # or basicvsr-tuned, basicvsr-replication, or basicvsr-reds for the official weights
   strict_load_g: true
 
 val:

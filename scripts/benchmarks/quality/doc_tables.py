@@ -4,14 +4,10 @@ import json
 from collections.abc import Sequence
 from pathlib import Path
 
-from replication_tables import PAPER, absolute_table, full_run_table, study_table
+from replication_tables import absolute_table, full_run_table, study_table
 from tables import START, Row, change, change_table, chosen_weights, grouped, markdown, mean_of, rating_table, read_csv
 
 RESULTS = Path(__file__).with_name('results')
-_HEADLINE = {  # the label and the training time of each run
-    'basicvsr-replication': ("Our full run: BasicVSR, with the paper's method", '2.7 hours'),
-    'Frozen T': ('Our short run: BasicVSR, with the bundled T', '2.7 minutes'),
-}
 _COSTS = {  # each row's names in the output of speed/losses.py, and the weights that it downloads
     'Only L1': ([], 'None'),
     'VGG16': (['VGG16'], '528 MB'),
@@ -22,7 +18,7 @@ _COSTS = {  # each row's names in the output of speed/losses.py, and the weights
     "The paper's losses, learning T": (['Learning T, windows'], 'None'),
     'The learned loss': (['LearnedPerceptualLoss'], 'None'),
 }
-_STARTS = {'basicvsr': 'BasicVSR', 'edvr': 'Small EDVR'}
+_STARTS = {'basicvsr': 'BasicVSR', 'losses': 'BasicVSR', 'edvr': 'Small EDVR'}
 
 
 def doc_table(files: str, view: str | None) -> str:
@@ -67,13 +63,10 @@ def _named(row: Row, file: str) -> Row:
 
 
 def headline_table(rows: Sequence[Row]) -> str:
-    """Format the changes of LPIPS and PSNR on Vid4, in the paper and in our two runs from the same starting model."""
-    clips, keys = grouped(rows, 'set', 'method'), ('lpips', 'psnr')
-    means = {name: {key: mean_of(clips['Vid4', name], key) for key in keys} for name in (START, *_HEADLINE)}
-    runs = [('The paper: EDVR', 'Not reported', PAPER['Pretrained']._asdict(), PAPER['Full method']._asdict())]
-    runs += [(*labels, means[START], means[name]) for name, labels in _HEADLINE.items()]
-    lines = []
-    for *labels, old, new in runs:
-        lpips, psnr = (change(key, old[key], new[key]) for key in keys)
-        lines.append([*labels, f'{lpips:+.0f}%', f'{psnr:+.2f} dB'])
-    return markdown(['Run', 'Training time', 'Change in LPIPS', 'Change in PSNR'], lines)
+    """Format the main columns of the table of all losses, on Vid4."""
+    clips, lines = grouped(rows, 'set', 'method'), []
+    for name, (_, download) in _COSTS.items():
+        start, run = clips['Vid4', START], clips['Vid4', name]
+        lpips, dists, psnr = (change(key, mean_of(start, key), mean_of(run, key)) for key in ('lpips', 'dists', 'psnr'))
+        lines.append([name, f'{lpips:+.0f}%', f'{dists:+.0f}%', f'{psnr:+.2f} dB', download])
+    return markdown(['Loss', 'LPIPS ↓', 'DISTS ↓', 'PSNR ↑', 'Download'], lines)
