@@ -130,6 +130,7 @@ frozen_t:
     Three times the iterations: {options: {train.total_iter: 2400}}
     Full scale: {options: {train.perceptual_opt.full_scale: true}}
     Learning T: {options: {train.perceptual_opt.train_t: true}}
+    Learning T, L1: {options: {train.perceptual_opt.train_t: true, train.pixel_opt: {type: L1Loss}}}
     Learning T, L1 and single frames:
       options: {train.perceptual_opt.train_t: true, train.pixel_opt: {type: L1Loss}, datasets.train.gt_frames: middle}
 
